@@ -3,18 +3,20 @@
 //! Each record is republished to the router on its key's partition, addressed to that partner only. It therefore stays
 //! ordered with new changes to the same object, and the router drops it if a newer version has arrived.
 
+mod foreign;
 mod in_flight;
 pub mod rekey;
+pub mod repository;
 mod sender;
 mod throttle;
 
+pub use repository::{BackfillJob, BackfillRequest, MAX_LISTED, list, pending};
 pub use sender::BackfillSender;
 
-use serde::Serialize;
 use serde_json::{Value, json};
 use time::Date;
 
-use db::{Error, Row, Store, Tx};
+use db::{Error, Store, Tx};
 use ledger::{
     Kind,
     actor::{Actor, operator_entry},
@@ -28,38 +30,6 @@ use model::{
 use settings::keys::Keys;
 use versions::latest;
 
-/// A request to start a backfill.
-#[derive(Debug, Clone, Default)]
-pub struct BackfillRequest {
-    pub partner: String,
-    /// The agreement id, or empty for all of the partner's agreements.
-    pub agreement: String,
-    /// The earliest day (`yyyy-mm-dd`) on which included records were read, or empty for all records.
-    pub since: String,
-}
-
-/// A backfill job with its progress, as stored in the `backfill` table.
-#[derive(Debug, Clone, Serialize)]
-pub struct BackfillJob {
-    pub id: String,
-    pub partner: String,
-    pub agreement: String,
-    pub since: String,
-    /// The job's state: `open`, `done` or `stopped`.
-    pub state: String,
-    /// The number of latest versions scanned. `sent` counts those that the partner receives.
-    pub seen: i64,
-    pub sent: i64,
-    pub asked_at: i64,
-    pub at: i64,
-    #[serde(skip)]
-    last: i64,
-    #[serde(skip)]
-    pack: i64,
-    #[serde(skip)]
-    slot: i64,
-}
-
 impl BackfillJob {
     /// Returns whether this job moves its partner to opaque keys.
     fn is_rekey(&self) -> bool {
@@ -69,12 +39,6 @@ impl BackfillJob {
     /// Returns the day on which the job was requested, under which reconciliation counts its records.
     fn day(&self) -> String {
         clock::day_of(self.asked_at)
-    }
-
-    /// Returns the id of the marker row, with an empty partner, which records that this job skipped a damaged pack or lost
-    /// records. The marker is stored because another process may finish the job.
-    fn gap_marker_id(&self) -> String {
-        format!("{}/gap", self.id)
     }
 
     /// Returns the reason why the job can no longer deliver everything requested, if any. Waiting would not help, because
@@ -91,25 +55,6 @@ impl BackfillJob {
             return Some("an agreement has expired since the backfill was requested");
         }
         (!selected.any(|one| one.is_valid(today))).then_some("the partner has no agreement in force")
-    }
-}
-
-const COLUMNS: &str = "id, partner, agreement, since, state, seen, sent, asked_at, at, last, pack, slot";
-
-fn job_from_row(row: &Row) -> BackfillJob {
-    BackfillJob {
-        id: row.text(0),
-        partner: row.text(1),
-        agreement: row.text(2),
-        since: row.text(3),
-        state: row.text(4),
-        seen: row.int(5),
-        sent: row.int(6),
-        asked_at: row.int(7),
-        at: row.int(8),
-        last: row.int(9),
-        pack: row.int(10),
-        slot: row.int(11),
     }
 }
 
@@ -133,11 +78,7 @@ async fn insert(tx: &mut Tx, keys: &Keys, request: &BackfillRequest, mut body: V
     let now = clock::millis();
     let id =
         Occurrence::derive(&partner.as_str().into(), &format!("backfill/{now}/{agreement}/{since}")).as_str()[..12].to_owned();
-    let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \
-               SELECT $1, $2, $3, $4, 'open', 0, 0, 0, 0, 0, $5, 0 \
-               WHERE NOT EXISTS (SELECT 1 FROM backfill WHERE partner = $2 AND agreement = $3 AND since = $4 AND state = 'open')";
-    let args = [id.as_str().into(), partner.as_str().into(), agreement.as_str().into(), since.as_str().into(), now.into()];
-    if tx.execute(sql, &args).await? == 0 {
+    if !repository::insert(tx, &id, request, now).await? {
         return Ok(None);
     }
     for (name, value) in [("backfill", &id), ("partner", partner), ("agreement", agreement), ("since", since)] {
@@ -147,43 +88,17 @@ async fn insert(tx: &mut Tx, keys: &Keys, request: &BackfillRequest, mut body: V
     Ok(Some(id))
 }
 
-/// Maximum number of jobs that [`list`] returns.
-pub const MAX_LISTED: i64 = 100;
-
-/// Returns the backfill jobs of one partner or of all partners, newest first, up to [`MAX_LISTED`].
-///
-/// # Errors
-/// The database failed.
-pub async fn list(store: &Store, partner: Option<&str>) -> Result<Vec<BackfillJob>, Error> {
-    let sql = format!(
-        "SELECT {COLUMNS} FROM backfill WHERE partner <> '' AND ($1 = '' OR partner = $1) ORDER BY asked_at DESC, id LIMIT {MAX_LISTED}"
-    );
-    Ok(store.read(&sql, &[partner.unwrap_or_default().into()]).await?.iter().map(job_from_row).collect())
-}
-
 /// Stops a partner's open backfill jobs and returns their number. Records already sent are not withdrawn.
 ///
 /// # Errors
 /// The database failed.
 pub async fn stop(store: &Store, partner: &str, by: Actor<'_>) -> Result<u64, Error> {
-    let sql = "UPDATE backfill SET state = 'stopped', at = $2 WHERE partner = $1 AND state = 'open'";
     let mut tx = store.begin().await?;
-    let stopped = tx.execute(sql, &[partner.into(), clock::millis().into()]).await?;
+    let stopped = repository::stop_jobs_of(&mut tx, partner).await?;
     if stopped > 0 {
         by.record_decision(&mut tx, "", json!({ "decision": "backfill-stop", "partner": partner })).await?;
     }
     tx.commit().await.map(|()| stopped)
-}
-
-/// Returns whether there is an open backfill job that can make progress.
-///
-/// # Errors
-/// The database failed.
-pub async fn pending(store: &Store) -> Result<bool, Error> {
-    // A paused partner's job makes no progress until the partner is resumed.
-    let sql = "SELECT id FROM backfill WHERE state = 'open' \
-               AND partner NOT IN (SELECT name FROM control WHERE kind = 'partner' AND paused = 1) LIMIT 1";
-    Ok(!store.read(sql, &[]).await?.is_empty())
 }
 
 /// Counts the records that a backfill would send, by dataset and agreement. Also returns the number of objects for which the
@@ -199,7 +114,7 @@ pub async fn preview(
 ) -> Result<(Counts, i64), Error> {
     let (mut counts, mut after, last) = (Counts::new(), 0, latest::last(store).await?);
     while let Some((pack, events)) = latest::next(store, keys, after, last).await? {
-        for event in events.into_iter().flatten().filter_map(|(_, event)| backfill_event(event, ("preview", ""), request)) {
+        for event in events.into_iter().flatten().filter_map(|(_, event)| backfill_event(event, "preview", "", request)) {
             for outgoing in copies(agreements, &event) {
                 *counts.entry((event.dataset().as_str().to_owned(), outgoing.agreement)).or_default() += 1;
             }
@@ -214,7 +129,7 @@ pub type Counts = std::collections::BTreeMap<(String, String), u64>;
 
 /// Turns a stored record into a backfill event for one partner, reconciled under `day`. Returns `None` if the record is older
 /// than requested.
-fn backfill_event(event: Event, (id, day): (&str, &str), request: &BackfillRequest) -> Option<Event> {
+fn backfill_event(event: Event, id: &str, day: &str, request: &BackfillRequest) -> Option<Event> {
     (event.bookdate >= request.since).then(|| Event {
         occurrence: Occurrence::derive(&event.id, &format!("backfill/{id}")),
         backfill: Some(format!("{id}/{}/{}", request.partner, request.agreement)),

@@ -11,7 +11,10 @@ use serde::Serialize;
 use serde_json::json;
 use time::Date;
 
-use super::{BackfillRequest, copies, insert, list};
+use super::{
+    BackfillRequest, copies, insert, list,
+    repository::{self, JobState},
+};
 use crypto::{fast_hex::hexed, sha::sha256};
 use db::{Error, Store, process::Process};
 use ledger::holders;
@@ -143,14 +146,12 @@ pub async fn start(store: &Store, keys: &Keys, partner: &Partner, is_complete: b
     }
     let mut tx = store.begin().await?;
     tx.lock_named(&format!("back-fills of {slug}")).await?;
-    let sql = "SELECT id FROM backfill WHERE partner = $1 AND agreement = $2 AND state = 'open'";
-    let running = tx.read(sql, &[slug.into(), MARKER.into()]).await?.first().map(|row| row.text(0));
-    if let Some(id) = running {
+    if let Some(id) = repository::open_job_id(&mut tx, slug, MARKER).await? {
         if partner.leaking_datasets(&schemes, clock::today()).is_empty() {
             return Ok(Started { backfill: Some(id), datasets });
         }
         // The running backfill has skipped the records of the added datasets.
-        tx.execute("UPDATE backfill SET state = 'stopped', at = $2 WHERE id = $1", &[id.into(), clock::millis().into()]).await?;
+        repository::stop_job(&mut tx, &id).await?;
     }
     let request = BackfillRequest { partner: slug.to_owned(), agreement: MARKER.to_owned(), since: String::new() };
     let backfill = insert(&mut tx, keys, &request, json!({ "who": who, "rekey": datasets })).await?;
@@ -170,5 +171,9 @@ pub async fn has_stopped(store: &Store, schemes: &Schemes, slug: &str) -> Result
     if moving(schemes, slug).is_empty() {
         return Ok(false);
     }
-    Ok(list(store, Some(slug)).await?.iter().find(|job| job.is_rekey()).is_some_and(|job| job.state == "stopped"))
+    Ok(list(store, Some(slug))
+        .await?
+        .iter()
+        .find(|job| job.is_rekey())
+        .is_some_and(|job| job.state == JobState::Stopped.as_str()))
 }

@@ -10,9 +10,10 @@ use std::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    BackfillJob, BackfillRequest, COLUMNS, backfill_event, copies,
+    BackfillJob, BackfillRequest, backfill_event, copies,
     in_flight::{InFlightBatch, step_while_waiting},
-    job_from_row, rekey,
+    rekey,
+    repository::{self, JobState, JobStep},
     throttle::{IDLE_BATCH, JobProgress, RecordBuffer},
 };
 use bus::{Bus, Confirm, Message};
@@ -96,8 +97,7 @@ impl BackfillSender {
 
     /// Runs one step of the oldest job that can make progress.
     async fn step_oldest_job(&self, progress_by_job: &mut BTreeMap<String, JobProgress>) -> Result<StepOutcome, Error> {
-        let sql = format!("SELECT {COLUMNS} FROM backfill WHERE state = 'open' ORDER BY asked_at, id");
-        let jobs: Vec<BackfillJob> = self.store.read(&sql, &[]).await?.iter().map(job_from_row).collect();
+        let jobs = repository::open_jobs(&self.store).await?;
         let is_open = |id: &String| jobs.iter().any(|job| job.id == *id);
         // Count the last batch of a stopped job, because it still reaches the partner.
         let last: Vec<InFlightBatch> = progress_by_job
@@ -155,7 +155,7 @@ impl BackfillSender {
         // not receive.
         if let Some(reason) = abort_reason {
             tracing::warn!(partner = %job.partner, reason, "backfill stopped before completion");
-            return self.end(&job, "stopped").await;
+            return self.end(&job, JobState::Stopped).await;
         }
         if !is_mine {
             progress.buffer = None;
@@ -165,7 +165,7 @@ impl BackfillSender {
         progress.has_live_traffic = latest::quiet_for(&self.store).await? < LIVE_TRAFFIC_WINDOW;
         let size = if progress.has_live_traffic { progress.batch_size } else { IDLE_BATCH };
         if !buffer.fill(&self.store, &self.keys, size, job.last).await? {
-            self.record_gap(&job).await?;
+            repository::record_gap(&self.store, &job.id).await?;
         }
         if buffer.records.is_empty() {
             return self.finish(&job).await;
@@ -186,7 +186,7 @@ impl BackfillSender {
         let agreement = if job.is_rekey() { String::new() } else { job.agreement.clone() };
         let (request, day) = (BackfillRequest { partner: job.partner.clone(), agreement, since: job.since.clone() }, job.day());
         let mut events: Vec<Event> =
-            batch.into_iter().filter_map(|event| backfill_event(event, (&job.id, &day), &request)).collect();
+            batch.into_iter().filter_map(|event| backfill_event(event, &job.id, &day, &request)).collect();
         if job.is_rekey() {
             let datasets = rekey::moving(&subjects::all(&self.store).await?, &job.partner);
             events.retain(|event| datasets.iter().any(|dataset| dataset == event.dataset_name()));
@@ -238,64 +238,37 @@ impl BackfillSender {
         }
         let mut tx = self.store.begin().await?;
         latest::lock_packs(&mut tx).await?;
-        let sql = "UPDATE backfill SET last = (SELECT COALESCE(MAX(pack), 1) FROM latest) WHERE id = $1 AND last = 0";
-        tx.execute(sql, &[job.id.as_str().into()]).await?;
+        repository::set_last_pack(&mut tx, &job.id).await?;
         tx.commit().await?;
         Ok(None)
-    }
-
-    pub(super) async fn record_gap(&self, job: &BackfillJob) -> Result<(), Error> {
-        let sql = format!(
-            "INSERT INTO backfill ({COLUMNS}) VALUES ($1, '', '', '', 'stopped', 0, 0, 0, 0, 0, 0, 0) ON CONFLICT DO NOTHING"
-        );
-        self.store.write(&sql, &[job.gap_marker_id().into()]).await.map(drop)
     }
 
     /// Ends a job as `done`, or as `stopped` if it skipped records. After a `done` job, the partner may drop the records that
     /// it did not receive.
     async fn finish(&self, job: &BackfillJob) -> Result<StepOutcome, Error> {
-        let gaps = self.store.read("SELECT id FROM backfill WHERE id = $1", &[job.gap_marker_id().into()]).await?;
-        if gaps.is_empty() {
+        if !repository::has_gap(&self.store, &job.id).await? {
             if job.is_rekey() {
                 subjects::finish_move(&self.store, &job.id).await?;
             }
-            return self.end(job, "done").await;
+            return self.end(job, JobState::Done).await;
         }
         tracing::warn!(partner = %job.partner, code = %db::sealed::UNDECRYPTABLE, "backfill sent all records except the damaged ones");
-        self.end(job, "stopped").await
+        self.end(job, JobState::Stopped).await
     }
 
-    async fn end(&self, job: &BackfillJob, state: &str) -> Result<StepOutcome, Error> {
-        self.advance(job, (job.pack, job.slot), [0, 0], state).await.map(|_| StepOutcome::Continue)
+    async fn end(&self, job: &BackfillJob, state: JobState) -> Result<StepOutcome, Error> {
+        self.advance(job, &JobStep { pack: job.pack, slot: job.slot, seen: 0, sent: 0, state })
+            .await
+            .map(|_| StepOutcome::Continue)
     }
 
     /// Saves the job's new position and counts. Returns false if another process advanced it first, in which case the router
     /// deduplicates the repeated records. A stopped job stays stopped.
-    pub(super) async fn advance(
-        &self,
-        job: &BackfillJob,
-        next: (i64, i64),
-        [seen, sent]: [i64; 2],
-        state: &str,
-    ) -> Result<bool, Error> {
+    pub(super) async fn advance(&self, job: &BackfillJob, step: &JobStep) -> Result<bool, Error> {
         let mut tx = self.store.begin().await?;
-        let sql = "UPDATE backfill SET pack = $2, slot = $3, seen = seen + $4, sent = sent + $5, at = $6, \
-                   state = CASE WHEN state = 'open' THEN $7 ELSE state END \
-                   WHERE id = $1 AND pack = $8 AND slot = $9 AND state <> 'done'";
-        let args = [
-            job.id.as_str().into(),
-            next.0.into(),
-            next.1.into(),
-            seen.into(),
-            sent.into(),
-            clock::millis().into(),
-            state.into(),
-            job.pack.into(),
-            job.slot.into(),
-        ];
-        let moved = tx.execute(sql, &args).await? == 1;
+        let moved = repository::advance(&mut tx, job, step).await?;
         if moved {
-            source_counts::add(&mut tx, BACKFILL, &job.day(), (sent, 0)).await?;
+            source_counts::add(&mut tx, BACKFILL, &job.day(), (step.sent, 0)).await?;
         }
         tx.commit().await?;
         Ok(moved)
@@ -313,6 +286,7 @@ mod tests {
         super::in_flight::{MAX_RESENDS, STALL_TIMEOUT},
         *,
     };
+    use crate::repository::COLUMNS;
 
     /// Builds a sender with one partner, `office`, which has an expired, a current and a future agreement.
     async fn sender(dir: &Path) -> BackfillSender {

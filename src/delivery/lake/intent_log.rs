@@ -8,8 +8,11 @@ use std::{
 
 use rand::RngExt as _;
 
-use super::error::Error;
-use db::{Arg, Row, Store};
+use super::{
+    error::Error,
+    repository::{self, Batch, BatchSize, LastTransaction, NO_VERSION},
+};
+use db::Store;
 use ledger::receipt;
 use model::clock;
 
@@ -22,30 +25,8 @@ const DELIVERIES_AT_ONCE: i64 = 8_192;
 const MARKS_AT_ONCE: i64 = 10_000;
 /// The time budget of one [`IntentLog::prune`] call.
 const PRUNE_BUDGET: Duration = Duration::from_secs(5);
-/// The `version` of a committed batch that its table has since lost.
-pub(super) const NO_VERSION: i64 = -2;
-
-/// A batch in the intent log, identified in its Delta table by `app_id` and `txn_version`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Batch {
-    pub id: i64,
-    pub dataset: String,
-    pub app_id: String,
-    pub txn_version: i64,
-    pub done: bool,
-}
 
 impl Batch {
-    fn of(row: &Row, first: usize) -> Self {
-        Self {
-            id: row.int(first),
-            dataset: row.text(first + 1),
-            app_id: row.text(first + 2),
-            txn_version: row.int(first + 3),
-            done: row.text(first + 4) == "done",
-        }
-    }
-
     /// Returns the receipt that the ledger stores for this batch's deliveries.
     pub(super) fn receipt(&self) -> String {
         receipt::of_lake(&self.app_id, self.txn_version)
@@ -59,11 +40,7 @@ pub(super) struct IntentLog(pub Store);
 impl IntentLog {
     /// Returns the batch of each delivery that already has one, in one round trip.
     pub(super) async fn batches_of(&self, deliveries: impl Iterator<Item = &str>) -> Result<HashMap<String, Batch>, Error> {
-        let sql = "SELECT d.delivery_id, b.batch_id, b.dataset, b.app_id, b.txn_version, b.state \
-                   FROM lake_delivery d JOIN lake_batch b ON b.batch_id = d.batch_id \
-                   WHERE d.delivery_id IN (SELECT value ->> 0 FROM {rows})";
-        let rows = self.0.read(sql, &[Arg::rows(deliveries)]).await?;
-        Ok(rows.iter().map(|row| (row.text(0), Batch::of(row, 1))).collect())
+        Ok(repository::batches_of(&self.0, deliveries).await?)
     }
 
     /// Records a batch and its deliveries as pending. `taken_by` is an upper bound on its rows' `row_taken_at`.
@@ -81,62 +58,43 @@ impl IntentLog {
         let now = clock::millis();
         let id = (now << RANDOM_BITS) | i64::from(rand::rng().random_range(0..1_u32 << RANDOM_BITS));
         let count = i64::try_from(deliveries.len()).unwrap_or(i64::MAX);
+        let batch = Batch { id, dataset: dataset.to_owned(), app_id: app_id.to_owned(), txn_version, done: false };
         let mut tx = self.0.begin().await?;
-        // Reject unused numbers below the last one. Such a batch would appear committed before its rows are written, and then
-        // hide later batches.
-        let sql = "INSERT INTO lake_batch (batch_id, dataset, app_id, txn_version, state, version, records, at) \
-                   SELECT $1, $2, $3, $4, 'pending', -1, $5, $6 \
-                   WHERE $4 > COALESCE((SELECT MAX(txn_version) FROM lake_batch WHERE app_id = $3), 0) ON CONFLICT DO NOTHING";
-        let args = [id.into(), dataset.into(), app_id.into(), txn_version.into(), count.into(), taken_by.into()];
-        if tx.execute(sql, &args).await? != 1 {
+        if !repository::insert_batch(&mut tx, &batch, count, taken_by).await? {
             return Ok(None);
         }
-        // `ON CONFLICT` would look up each delivery a second time.
-        let sql = "INSERT INTO lake_delivery (delivery_id, batch_id) SELECT value ->> 0, CAST($2 AS BIGINT) FROM {rows}";
-        match tx.execute(sql, &[Arg::rows(deliveries), id.into()]).await {
+        match repository::insert_deliveries(&mut tx, id, deliveries).await {
             Err(db::Error::Conflict(_)) => return Ok(None),
             done => done?,
-        };
+        }
         tx.commit().await?;
-        Ok(Some(Batch { id, dataset: dataset.to_owned(), app_id: app_id.to_owned(), txn_version, done: false }))
+        Ok(Some(batch))
     }
 
     /// Marks a batch as committed. Idempotent. `version` is -1 if only its transaction was found in the table.
     pub(super) async fn finish(&self, batch: &Batch, version: i64) -> Result<(), Error> {
-        let sql = "UPDATE lake_batch SET state = 'done', version = $2 WHERE batch_id = $1 AND state = 'pending'";
-        self.0.write(sql, &[batch.id.into(), version.into()]).await?;
-        Ok(())
+        Ok(repository::mark_done(&self.0, batch.id, version).await?)
     }
 
     /// Deletes a pending batch that will never be committed, which releases its deliveries.
     pub(super) async fn forget(&self, batch: &Batch) -> Result<(), Error> {
-        let mut tx = self.0.begin().await?;
-        if tx.execute("DELETE FROM lake_batch WHERE batch_id = $1 AND state = 'pending'", &[batch.id.into()]).await? == 1 {
-            tx.execute("DELETE FROM lake_delivery WHERE batch_id = $1", &[batch.id.into()]).await?;
-        }
-        Ok(tx.commit().await?)
+        Ok(repository::delete_pending(&self.0, batch.id).await?)
     }
 
     /// Returns the pending batch of an application id. There is at most one.
     pub(super) async fn pending(&self, app_id: &str) -> Result<Option<Batch>, Error> {
-        let sql = "SELECT batch_id, dataset, app_id, txn_version, state FROM lake_batch WHERE state = 'pending' AND app_id = $1";
-        Ok(self.0.read(sql, &[app_id.into()]).await?.first().map(|row| Batch::of(row, 0)))
+        Ok(repository::pending_batch(&self.0, app_id).await?)
     }
 
     /// Returns an application id's highest transaction number and the time by which its rows were taken, or zeros if there is
     /// none.
-    pub(super) async fn last_transaction(&self, app_id: &str) -> Result<(i64, i64), Error> {
-        let sql = "SELECT txn_version, at FROM lake_batch WHERE app_id = $1 ORDER BY txn_version DESC LIMIT 1";
-        let rows = self.0.read(sql, &[app_id.into()]).await?;
-        Ok(rows.first().map_or((0, 0), |row| (row.int(0), row.int(1))))
+    pub(super) async fn last_transaction(&self, app_id: &str) -> Result<LastTransaction, Error> {
+        Ok(repository::last_transaction(&self.0, app_id).await?)
     }
 
     /// Returns the transaction number of the last committed batch (0 if none), and whether it is marked as missing.
     pub(super) async fn last_done(&self, app_id: &str) -> Result<(i64, bool), Error> {
-        let sql =
-            "SELECT txn_version, version FROM lake_batch WHERE app_id = $1 AND state = 'done' ORDER BY txn_version DESC LIMIT 1";
-        let rows = self.0.read(sql, &[app_id.into()]).await?;
-        Ok(rows.first().map_or((0, false), |row| (row.int(0), row.int(1) == NO_VERSION)))
+        Ok(repository::last_done(&self.0, app_id).await?)
     }
 
     /// Returns the time range, in Unix milliseconds, of the batches up to `done` that are marked as missing or come after
@@ -144,16 +102,9 @@ impl IntentLog {
     ///
     /// The range starts at the last batch before them, or at 0 if that was pruned. Scans all batches of the application id.
     pub(super) async fn lost_range(&self, app_id: &str, found: i64, done: i64) -> Result<Option<(i64, i64)>, Error> {
-        let sql = "SELECT COUNT(*), COALESCE(MIN(txn_version), 0), COALESCE(MAX(batch_id), 0) FROM lake_batch \
-                   WHERE app_id = $1 AND txn_version <= $2 AND (txn_version > $3 OR version = $4)";
-        let rows = self.0.read(sql, &[app_id.into(), done.into(), found.into(), NO_VERSION.into()]).await?;
-        let Some((first, last)) = rows.first().filter(|row| row.int(0) > 0).map(|row| (row.int(1), row.int(2))) else {
-            return Ok(None);
-        };
-        let sql = "SELECT batch_id FROM lake_batch WHERE app_id = $1 AND txn_version < $2 AND version <> $3 \
-                   ORDER BY txn_version DESC LIMIT 1";
-        let before = self.number(sql, app_id, first, NO_VERSION).await?.unwrap_or(0);
-        Ok(Some((before >> RANDOM_BITS, last >> RANDOM_BITS)))
+        let Some(lost) = repository::lost_batches(&self.0, app_id, found, done).await? else { return Ok(None) };
+        let before = repository::present_batch_before(&self.0, app_id, lost.first_txn_version).await?.unwrap_or(0);
+        Ok(Some((before >> RANDOM_BITS, lost.last_batch_id >> RANDOM_BITS)))
     }
 
     /// Marks the batches in `(found, done]` as missing, unmarks those up to `found`, and returns the number newly marked.
@@ -161,36 +112,18 @@ impl IntentLog {
     /// The last batch is marked first and unmarked last, so after an interruption [`IntentLog::last_done`] triggers the rest for
     /// whichever table is present then.
     pub(super) async fn mark_missing(&self, app_id: &str, found: i64, done: i64) -> Result<u64, Error> {
-        let sql =
-            "SELECT COALESCE(MAX(txn_version), 0) FROM lake_batch WHERE app_id = $1 AND txn_version <= $2 AND version <> $3";
-        let mut unmarked_to = self.number(sql, app_id, found, NO_VERSION).await?.unwrap_or(0);
+        let mut unmarked_to = repository::last_present_transaction(&self.0, app_id, found).await?;
         // Start each step at an existing batch, so that gaps in the numbering cost nothing.
-        let sql = "SELECT txn_version FROM lake_batch WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 \
-                   ORDER BY txn_version LIMIT 1";
-        while let Some(first) = self.number(sql, app_id, unmarked_to, found.min(done)).await? {
+        while let Some(first) = repository::first_transaction_in(&self.0, app_id, unmarked_to, found.min(done)).await? {
             unmarked_to = found.min(first.saturating_add(MARKS_AT_ONCE - 1));
-            self.mark(app_id, first - 1, unmarked_to, -1).await?;
+            repository::set_versions(&self.0, app_id, first - 1, unmarked_to, -1).await?;
         }
-        let sql = "SELECT txn_version FROM lake_batch WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 \
-                   ORDER BY txn_version DESC LIMIT 1";
         let (mut upper, mut new) = (done, 0);
-        while let Some(last) = self.number(sql, app_id, found, upper).await? {
+        while let Some(last) = repository::last_transaction_in(&self.0, app_id, found, upper).await? {
             upper = found.max(last - MARKS_AT_ONCE);
-            new += self.mark(app_id, upper, last, NO_VERSION).await?;
+            new += repository::set_versions(&self.0, app_id, upper, last, NO_VERSION).await?;
         }
         Ok(new)
-    }
-
-    /// Runs a query about an application id's batches and returns its first value, if any.
-    async fn number(&self, sql: &str, app_id: &str, second: i64, third: i64) -> Result<Option<i64>, Error> {
-        Ok(self.0.read(sql, &[app_id.into(), second.into(), third.into()]).await?.first().map(|row| row.int(0)))
-    }
-
-    /// Sets the version of the committed batches in `(after, last]`. Returns how many changed.
-    async fn mark(&self, app_id: &str, after: i64, last: i64, version: i64) -> Result<u64, Error> {
-        let sql = "UPDATE lake_batch SET version = $4 \
-                   WHERE app_id = $1 AND txn_version > $2 AND txn_version <= $3 AND state = 'done' AND version <> $4";
-        Ok(self.0.write(sql, &[app_id.into(), after.into(), last.into(), version.into()]).await?)
     }
 
     /// Deletes committed batches older than `millis`. A delivery that is repeated after that would be written again.
@@ -201,27 +134,20 @@ impl IntentLog {
             if old.is_empty() {
                 break;
             }
-            let (old, mut tx) = ([Arg::rows(old)], self.0.begin().await?);
-            tx.execute("DELETE FROM lake_delivery WHERE batch_id IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows})", &old)
-                .await?;
-            pruned += tx
-                .execute("DELETE FROM lake_batch WHERE batch_id IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows})", &old)
-                .await?;
-            tx.commit().await?;
+            pruned += repository::delete_batches(&self.0, &old).await?;
         }
         Ok(pruned)
     }
 
     /// Returns the ids of the next batches to prune.
     async fn oldest(&self, millis: i64) -> Result<Vec<i64>, Error> {
-        let sql = "SELECT batch_id, records FROM lake_batch WHERE state = 'done' AND batch_id < $1 ORDER BY batch_id LIMIT $2";
-        let old = self.0.read(sql, &[(millis << RANDOM_BITS).into(), BATCHES_AT_ONCE.into()]).await?;
+        let old = repository::oldest_done(&self.0, millis << RANDOM_BITS, BATCHES_AT_ONCE).await?;
         let mut deliveries = 0;
-        let fits = |row: &&Row| {
-            deliveries += row.int(1);
-            deliveries - row.int(1) < DELIVERIES_AT_ONCE
+        let fits = |batch: &&BatchSize| {
+            deliveries += batch.records;
+            deliveries - batch.records < DELIVERIES_AT_ONCE
         };
-        Ok(old.iter().take_while(fits).map(|row| row.int(0)).collect())
+        Ok(old.iter().take_while(fits).map(|batch| batch.id).collect())
     }
 }
 
@@ -230,8 +156,7 @@ impl IntentLog {
 /// # Errors
 /// The database failed.
 pub async fn busiest(store: &Store, millis: i64) -> Result<Option<(String, i64)>, db::Error> {
-    let sql = "SELECT dataset, COUNT(*) FROM lake_batch WHERE batch_id >= $1 GROUP BY dataset ORDER BY 2 DESC LIMIT 1";
-    Ok(store.read(sql, &[(millis << RANDOM_BITS).into()]).await?.first().map(|row| (row.text(0), row.int(1))))
+    repository::busiest_dataset(store, millis << RANDOM_BITS).await
 }
 
 #[cfg(test)]

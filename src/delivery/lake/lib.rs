@@ -52,6 +52,7 @@ mod options;
 mod parquet_compat;
 mod partial;
 mod redact_error;
+mod repository;
 mod rows;
 pub mod step;
 mod storage;
@@ -125,7 +126,7 @@ impl LakeTarget {
         if !faults.is_empty() {
             return Err(Faults(faults).into());
         }
-        mount::record_tables(&intent_log.0, writers.keys().map(String::as_str)).await?;
+        repository::record_tables(&intent_log.0, writers.keys().map(String::as_str)).await?;
         Ok(Self { writers, options, intent_log, sweep: Mutex::default(), maintenance_lock: Mutex::default() })
     }
 

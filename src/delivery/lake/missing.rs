@@ -1,7 +1,7 @@
 //! Reports the batches that writers have marked as lost from their tables. It scans the whole intent log, so only `civilhub
 //! doctor` uses it.
 
-use crate::intent_log::{NO_VERSION, RANDOM_BITS};
+use crate::{intent_log::RANDOM_BITS, repository};
 use db::Store;
 
 /// Rows that have a receipt and are not in their table.
@@ -22,18 +22,15 @@ pub struct MissingRows {
 /// # Errors
 /// The database failed.
 pub async fn missing(store: &Store) -> Result<Vec<MissingRows>, db::Error> {
-    let sql = "SELECT dataset, CAST(SUM(records) AS BIGINT), MIN(batch_id), MAX(batch_id), MIN(txn_version) FROM lake_batch \
-               WHERE version = $1 GROUP BY dataset ORDER BY dataset";
-    let before = "SELECT batch_id FROM lake_batch WHERE dataset = $1 AND batch_id < $2 LIMIT 1";
     let mut missing = Vec::new();
-    for row in store.read(sql, &[NO_VERSION.into()]).await? {
-        let args = [row.str(0).into(), row.int(2).into()];
-        let perhaps_older = row.int(4) > 1 && store.read(before, &args).await?.is_empty();
+    for batches in repository::missing_batches(store).await? {
+        let perhaps_older =
+            batches.first_txn_version > 1 && !repository::has_batch_before(store, &batches.dataset, batches.first_id).await?;
         missing.push(MissingRows {
-            dataset: row.text(0),
-            rows: row.int(1),
-            first: row.int(2) >> RANDOM_BITS,
-            last: row.int(3) >> RANDOM_BITS,
+            dataset: batches.dataset,
+            rows: batches.records,
+            first: batches.first_id >> RANDOM_BITS,
+            last: batches.last_id >> RANDOM_BITS,
             perhaps_older,
         });
     }

@@ -10,8 +10,9 @@ use url::Url;
 use super::{
     error::{Error, NOT_MOUNTED},
     location::parse,
+    repository,
 };
-use db::{Arg, Store};
+use db::Store;
 use errors::{Fault, Faults};
 
 /// An empty file of this name in the lake's folder allows the hub to start a new lake there.
@@ -23,12 +24,12 @@ const MARKER: &str = ".civilhub";
 /// [`NOT_MOUNTED`], an invalid `root`, or a database failure.
 pub async fn check_mounted(root: &str, store: &Store) -> Result<(), Error> {
     let Some(folder) = local_folder(&parse(root)?) else { return Ok(()) };
-    let datasets = store.read_if_exists("lake_table", "SELECT dataset FROM lake_table", &[]).await?;
+    let datasets = repository::tables(store).await?;
     if datasets.is_empty() || exists(&folder.join(MARKER)).await {
         return Ok(());
     }
     for dataset in &datasets {
-        if exists(&folder.join(dataset.str(0)).join("_delta_log")).await {
+        if exists(&folder.join(dataset).join("_delta_log")).await {
             return Ok(());
         }
     }
@@ -37,13 +38,6 @@ pub async fn check_mounted(root: &str, store: &Store) -> Result<(), Error> {
     );
     let fault = Fault::new(NOT_MOUNTED, "the lake's folder has none of the tables that this hub has created");
     Err(Faults(vec![fault.in_file(folder.display().to_string()).hint(hint)]).into())
-}
-
-/// Records that the tables of these datasets exist.
-pub(super) async fn record_tables(store: &Store, datasets: impl Iterator<Item = &str>) -> Result<(), Error> {
-    let sql = "INSERT INTO lake_table (dataset) SELECT value ->> 0 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-    store.write(sql, &[Arg::rows(datasets)]).await?;
-    Ok(())
 }
 
 fn local_folder(root: &Url) -> Option<std::path::PathBuf> {

@@ -22,7 +22,8 @@ use super::{
     columns::Columns,
     error::{Error, MISSING},
     file::{self, Stats},
-    intent_log::{Batch, IntentLog},
+    intent_log::IntentLog,
+    repository::{Batch, LastTransaction},
     rows::Rows,
     step::WriteStep,
     table::Table,
@@ -72,7 +73,7 @@ impl Writer {
         {
             self.resolve(&pending).await?;
         }
-        let (last, taken_by) = self.intent_log.last_transaction(&self.app_id).await?;
+        let LastTransaction { txn_version: last, taken_by } = self.intent_log.last_transaction(&self.app_id).await?;
         self.transaction = self.sync_with_table(&self.app_id.clone()).await?.max(last);
         self.known_at = self.table.version();
         self.taken_by = self.taken_by.max(taken_by);

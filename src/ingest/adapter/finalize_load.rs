@@ -5,12 +5,13 @@
 //! them.
 
 use crate::ingest::Ingestor;
-use db::{Arg, Error, Slices};
+use db::Error;
 use errors::Fault;
 use model::clock;
 use sources::{
     BadRow, Batch,
     load::{LOAD_HELD, Load, held, tombstone_outbox},
+    repository::loads::{self, EndedLoad, KeyCounts, LoadId, LoadState},
 };
 use telemetry::record;
 
@@ -21,45 +22,16 @@ mod release;
 mod shared_keys;
 
 use delete::delete;
-use multi_file::OTHER_PARTS;
 use release::recheck_released;
 
 /// This many keys may vanish from a small source regardless of their share, but never more than half. One death in a township of
 /// sixteen is not a broken export.
 const ALWAYS_ALLOWED_DROPS: i64 = 3;
 
-/// A load that has been read to its end.
-#[derive(Clone)]
-struct EndedLoad {
-    id: String,
-    keys: String,
-    file: String,
-    state: String,
-    sequence: i64,
-    occurred_at: String,
-    /// The day in its file name, if any.
-    day: String,
-    unread: i64,
-    max_drop: i64,
-    /// Whether it has a record, or a rejected row with a key.
-    has_rows: bool,
-    /// Whether its file arrived after a full file of a later day. The time, limit and unread rows are then those of that later
-    /// file.
-    is_late: bool,
-}
-
-impl EndedLoad {
-    /// Whether too many keys vanished to delete them without an operator's approval.
-    fn is_too_many(&self, vanished: i64, known: i64) -> bool {
-        let few = self.max_drop > 0 && vanished <= ALWAYS_ALLOWED_DROPS && vanished * 2 <= known;
-        !few && i128::from(vanished) * 1_000_000 > i128::from(self.max_drop) * i128::from(known)
-    }
-
-    /// For a late file, returns its load id: only keys that it introduced, and that no full file has contained since, can vanish.
-    /// Empty if any key can vanish.
-    fn introduced_by(&self) -> Arg {
-        Arg::from(if self.is_late { self.id.as_str() } else { "" })
-    }
+/// Whether too many keys vanished to delete them without an operator's approval.
+fn is_too_many(load: &EndedLoad, vanished: i64, known: i64) -> bool {
+    let few = load.max_drop > 0 && vanished <= ALWAYS_ALLOWED_DROPS && vanished * 2 <= known;
+    !few && i128::from(vanished) * 1_000_000 > i128::from(load.max_drop) * i128::from(known)
 }
 
 /// Finalizes every ended or released load of an object, except one that continues in `next`. Returns `false` if cancelled first.
@@ -67,7 +39,7 @@ pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) 
     let mut loads = ended(ingestor, object).await?;
     loads.retain(|load| !next.is_some_and(|next| multi_file::continues_in(load, next)));
     for load in loads {
-        let deleting = if load.state == "ended" {
+        let deleting = if load.state == LoadState::Ended {
             decide(ingestor, object, &load).await?
         } else {
             recheck_released(ingestor, object, load).await?
@@ -87,29 +59,12 @@ pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) 
 /// Makes the deletions that are already decided, unless a load has to wait for the next batch. They do not depend on the source,
 /// which may be slow to respond. Returns whether anything is left to finalize.
 pub async fn has_unfinished(ingestor: &mut Ingestor, object: &str) -> Result<bool, Error> {
-    let waits = ended(ingestor, object).await?.iter().any(|load| load.state == "ended");
+    let waits = ended(ingestor, object).await?.iter().any(|load| load.state == LoadState::Ended);
     Ok(waits || !finish(ingestor, object, None).await?)
 }
 
 async fn ended(ingestor: &Ingestor, object: &str) -> Result<Vec<EndedLoad>, Error> {
-    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind, day, refused, oldest \
-               FROM full_load WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY sequence, id";
-    let rows = ingestor.shared.store.read(sql, &[ingestor.spec.slug.as_str().into(), object.into()]).await?;
-    let load = |row: &db::Row| EndedLoad {
-        id: row.text(0),
-        keys: row.text(1),
-        file: row.text(2),
-        state: row.text(3),
-        sequence: if row.int(8) == 0 { row.int(4) } else { row.int(8) },
-        occurred_at: row.text(5),
-        day: row.text(9),
-        unread: row.int(6),
-        max_drop: row.int(7),
-        // Earlier versions left `oldest` at 0.
-        has_rows: row.int(10) > 0 || !matches!(row.int(11), 0 | i64::MAX),
-        is_late: row.int(8) != 0,
-    };
-    Ok(rows.iter().map(load).collect())
+    loads::ended(&ingestor.shared.store, ingestor.spec.slug.as_str(), object).await
 }
 
 /// Compares a load with the known keys. Returns the load if its deletions may be made.
@@ -118,7 +73,8 @@ async fn decide(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Resu
     let is_undated = load.sequence == i64::MIN;
     let (sequence, occurred_at) = match load.sequence {
         i64::MIN => {
-            let time = time_without_rows(&load.day, newest_key(ingestor, &load).await?, clock::millis());
+            let newest = loads::newest_sequence(&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str()).keys).await?;
+            let time = time_without_rows(&load.day, newest, clock::millis());
             (time, clock::rfc3339_of(time))
         }
         known => (known, load.occurred_at.clone()),
@@ -128,24 +84,25 @@ async fn decide(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Resu
     if !future_dated::report(ingestor, object, &load).await? {
         return Ok(None);
     }
-    let [known, vanished, _] = count(ingestor, &load).await?;
-    let too_many = load.is_too_many(vanished, known);
+    let (counts, _) = loads::count_keys(&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str())).await?;
+    let KeyCounts { known, vanished } = counts;
+    let too_many = is_too_many(&load, vanished, known);
     // The load has rows but no time, so it is unknown which keys are newer than it.
     let is_unusable = is_undated && (load.has_rows || vanished < known);
     let state = match (vanished, too_many || is_unusable || load.unread > 0) {
-        (0, _) => "done",
-        (_, true) => "held",
-        (_, false) => "deleting",
+        (0, _) => LoadState::Done,
+        (_, true) => LoadState::Held,
+        (_, false) => LoadState::Deleting,
     };
-    if state == "held" {
-        let alert_batch = Batch { bad: vec![held_alert(object, &load, (known, vanished), is_unusable)], ..Batch::default() };
+    if state == LoadState::Held {
+        let alert_batch = Batch { bad: vec![held_alert(object, &load, counts, is_unusable)], ..Batch::default() };
         if !ingestor.ingest_batch(&alert_batch, None).await? {
             return Ok(None);
         }
         tracing::warn!(system = %ingestor.spec.slug, object, code = %LOAD_HELD, rows = vanished, "a full load is held");
     }
-    save_decision(ingestor, object, &load, state, (known, vanished)).await?;
-    Ok((state == "deleting").then_some(load))
+    save_decision(ingestor, object, &load, state, counts).await?;
+    Ok((state == LoadState::Deleting).then_some(load))
 }
 
 /// Returns the time of a file without dated rows: the day in its name, but after the `newest` key, which it also lacks. The
@@ -158,84 +115,30 @@ fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
     day.map_or(now, |day| day.max(newest.saturating_add(1)).min(now))
 }
 
-async fn newest_key(ingestor: &Ingestor, load: &EndedLoad) -> Result<i64, Error> {
-    let sql = "SELECT MAX(id), MAX(sequence) \
-               FROM (SELECT id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
-    let args: [Arg; 2] = [ingestor.spec.slug.as_str().into(), load.keys.as_str().into()];
-    let (mut slices, mut newest) = (Slices::new(&ingestor.shared.store, sql, &args), None);
-    while let Some(row) = slices.read().await? {
-        newest = newest.max(Some(row.int(1)));
-    }
-    Ok(newest.unwrap_or_default())
-}
-
-/// Counts the keys known before the load, the vanished ones (older than the load and in none of its parts), and the vanished ones
-/// that only a late file contained.
-async fn count(ingestor: &Ingestor, load: &EndedLoad) -> Result<[i64; 3], Error> {
-    let vanished = format!(
-        "(first_load <> $3 OR first_load = $5) AND load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHER_PARTS}) \
-         AND ($5 = '' OR (first_load = $5 AND load_id = ''))"
-    );
-    let sql = format!(
-        "SELECT MAX(id), COUNT(CASE WHEN first_load <> $3 OR first_load = $5 THEN 1 END), COUNT(CASE WHEN {vanished} THEN 1 END), \
-         COUNT(CASE WHEN load_id = '' AND first_load <> '' AND {vanished} THEN 1 END) \
-         FROM (SELECT id, first_load, load_id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $6 \
-         ORDER BY id LIMIT $7) AS slice"
-    );
-    let args = [
-        ingestor.spec.slug.as_str().into(),
-        load.keys.as_str().into(),
-        load.id.as_str().into(),
-        load.sequence.into(),
-        load.introduced_by(),
-    ];
-    let (mut slices, mut counts) = (Slices::new(&ingestor.shared.store, &sql, &args), [0; 3]);
-    while let Some(row) = slices.read().await? {
-        counts.iter_mut().zip(1..).for_each(|(count, column)| *count += row.int(column));
-    }
-    Ok(counts)
-}
-
 /// Stores the decision. It supersedes older held loads of the same keys, and the loads of the other objects in the same deletion
 /// scan.
 async fn save_decision(
     ingestor: &Ingestor,
     object: &str,
     load: &EndedLoad,
-    state: &str,
-    (known, vanished): (i64, i64),
+    state: LoadState,
+    counts: KeyCounts,
 ) -> Result<(), Error> {
     let system = ingestor.spec.slug.as_str();
+    let keys = load.compared(system).keys;
     let mut tx = ingestor.shared.store.begin().await?;
-    let args: [Arg; 9] = [
-        system.into(),
-        object.into(),
-        load.id.as_str().into(),
-        state.into(),
-        known.into(),
-        vanished.into(),
-        load.sequence.into(),
-        load.occurred_at.as_str().into(),
-        clock::millis().into(),
-    ];
-    let sql = "UPDATE full_load SET state = $4, known = $5, vanished = $6, occurred_at = $8, at = $9, \
-               sequence = CASE WHEN behind = 0 THEN $7 ELSE sequence END \
-               WHERE system = $1 AND object = $2 AND id = $3 AND state = 'ended'";
-    tx.execute(sql, &args).await?;
-    let older =
-        "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id <> $3 AND state IN ('held', 'reading')";
-    let same: [Arg; 3] = [system.into(), load.keys.as_str().into(), load.id.as_str().into()];
+    loads::save_decision(&mut tx, LoadId { system, object, id: &load.id }, load, state, counts).await?;
     if !load.is_late {
-        tx.execute(older, &same).await?;
+        loads::supersede_held_or_unfinished(&mut tx, keys, &load.id).await?;
     }
     if load.sequence == i64::MAX {
-        let others = "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id = $3 AND state = 'ended'";
-        tx.execute(others, &same).await?;
+        loads::supersede_rest_of_scan(&mut tx, keys, &load.id).await?;
     }
     tx.commit().await
 }
 
-fn held_alert(object: &str, load: &EndedLoad, (known, vanished): (i64, i64), is_unusable: bool) -> BadRow {
+fn held_alert(object: &str, load: &EndedLoad, counts: KeyCounts, is_unusable: bool) -> BadRow {
+    let KeyCounts { known, vanished } = counts;
     let cause = match load.unread {
         0 if is_unusable => ", and no row could be mapped, or all are dated more than a year ahead".to_owned(),
         0 => String::new(),

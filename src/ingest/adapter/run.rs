@@ -16,7 +16,8 @@ use futures_util::FutureExt;
 
 use super::{
     finalize_load,
-    reread::run::{Rereader, Step as Reread, StepError, load_poll_position},
+    repository::polling,
+    reread::run::{Rereader, Step as Reread, StepError},
     source_status::PollStatusWriter,
     spec::{AdapterSpec, folder_fingerprint},
 };
@@ -254,7 +255,7 @@ async fn drain(
     shared: &AdapterContext,
     idle: &AtomicBool,
 ) -> Result<(), PollFailure> {
-    let mut position = load_poll_position(&shared.store, spec.slug.as_str(), object).await?;
+    let mut position = polling::load_position(&shared.store, spec.slug.as_str(), object).await?;
     let mut ingestor = Ingestor::new(Arc::clone(spec), object, shared.clone()).await?;
     // Finalize an ended load once the next batch is known, but before that batch marks the same keys.
     let with_loads = spec.object(object).is_some_and(|object| load::has_options(&object.options));

@@ -12,11 +12,12 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 use time::{Duration, OffsetDateTime};
 
+use crate::foreign::versions::{LatestSequence, latest_sequences};
 use crate::{
     event::EventMaker,
     spec::{AdapterSpec, FileNameCache},
 };
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 use errors::{Code, Fault};
 use mapping::{MapRuntime, Mapped, Row};
 use model::{
@@ -37,12 +38,6 @@ const MAX_OVERRIDE_DRIFT_MS: i64 = 60_000;
 
 /// The index of a row in its batch, and of an output among that row's outputs.
 pub(crate) type OutputIndex = (usize, usize);
-
-/// The latest version of an object.
-struct LatestVersion {
-    sequence: i64,
-    is_deletion: bool,
-}
 
 /// A batch to map, with its adapter and clock.
 pub(crate) struct BatchInput<'a> {
@@ -132,7 +127,7 @@ impl BatchInput<'_> {
             return Ok(SequenceOverrides::default());
         }
         let objects: BTreeSet<&str> = candidates.iter().map(|(object, ..)| object.as_str()).collect();
-        let versions = latest_versions(store, Arg::rows(&objects)).await?;
+        let versions = latest_sequences(store, &Vec::from_iter(objects)).await?.into_iter().collect();
         Ok(self.choose_overrides(&candidates, &versions, &deletions))
     }
 
@@ -148,7 +143,7 @@ impl BatchInput<'_> {
     fn choose_overrides(
         &self,
         candidates: &[(String, OutputIndex, i64)],
-        versions: &FxHashMap<String, LatestVersion>,
+        versions: &FxHashMap<String, LatestSequence>,
         deletions: &BTreeSet<i64>,
     ) -> SequenceOverrides {
         // A file may have several versions of a key. Of two with the same sequence the later wins, and it may be a deletion.
@@ -199,15 +194,6 @@ impl BatchInput<'_> {
 /// really is newer than `%today`, because a file read at noon may have been written at night.
 fn clock_was_ahead(last: i64, sequence: i64, now: i64) -> bool {
     last > now || last.saturating_sub(sequence) < MAX_OVERRIDE_DRIFT_MS
-}
-
-async fn latest_versions(store: &Store, objects: Arg) -> Result<FxHashMap<String, LatestVersion>, Error> {
-    let sql = "SELECT object_id, sequence, said FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0";
-    let rows = store.read(sql, &[objects]).await?;
-    Ok(rows
-        .iter()
-        .map(|row| (row.text(0), LatestVersion { sequence: row.int(1), is_deletion: row.str(2).starts_with("delete:") }))
-        .collect())
 }
 
 #[cfg(test)]

@@ -8,12 +8,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::{Value, json};
-
-use db::{Arg, Error, Store, Tx};
+use crate::repository::polling;
+use db::{Error, Store, Tx};
 use errors::Code;
 use mapping::Row;
-use model::{clock, event::System};
+use model::event::System;
+use sources::repository::history;
 use telemetry::log::redact_numbers;
 
 /// How often an unchanged source status is written again.
@@ -32,15 +32,10 @@ pub const LEFT_OUT: &str = "left out at the start";
 pub async fn record_startup(store: Store, opened: Vec<String>, left_out: Vec<String>) {
     let recorded = async {
         if !opened.is_empty() {
-            let sql = "DELETE FROM source_turn WHERE reason = $2 AND system IN (SELECT value ->> 0 FROM {rows})";
-            store.write(sql, &[Arg::rows(&opened), LEFT_OUT.into()]).await?;
+            polling::clear_failure(&store, &opened, LEFT_OUT).await?;
         }
         if !left_out.is_empty() {
-            // This is not a poll, so `at` is unchanged. A previously healthy source counts as failing since its last poll.
-            let sql = "INSERT INTO source_turn (system, at, since, reason) SELECT value ->> 0, 0, CAST($3 AS BIGINT), $2 FROM {rows} \
-                       WHERE true ON CONFLICT (system) DO UPDATE SET reason = excluded.reason, \
-                       since = CASE WHEN source_turn.reason = '' THEN source_turn.at ELSE source_turn.since END";
-            store.write(sql, &[Arg::rows(&left_out), LEFT_OUT.into(), clock::millis().into()]).await?;
+            polling::mark_failing(&store, &left_out, LEFT_OUT).await?;
         }
         Ok::<(), Error>(())
     };
@@ -54,8 +49,8 @@ pub async fn record_startup(store: Store, opened: Vec<String>, left_out: Vec<Str
 /// # Errors
 /// The database failed.
 pub async fn systems_failing_with(store: &Store, code: Code) -> Result<Vec<String>, Error> {
-    let rows = store.read("SELECT system, reason FROM source_turn", &[]).await?;
-    Ok(rows.iter().filter(|row| row.str(1).contains(&code.to_string())).map(|row| row.text(0)).collect())
+    let results = polling::poll_results(store).await?;
+    Ok(results.into_iter().filter(|poll| poll.reason.contains(&code.to_string())).map(|poll| poll.system).collect())
 }
 
 /// The last written poll status of a source (success and time), used to throttle writes.
@@ -69,12 +64,8 @@ impl PollStatusWriter {
         if self.0.is_some_and(|(was_ok, at)| was_ok == is_ok && at.elapsed() < REFRESH_INTERVAL) {
             return;
         }
-        let sql = "INSERT INTO source_turn (system, at, since, reason) VALUES ($1, $2, $2, $3) ON CONFLICT (system) DO UPDATE SET \
-                   since = CASE WHEN (source_turn.reason = '') = (excluded.reason = '') THEN source_turn.since ELSE excluded.since END, \
-                   at = excluded.at, reason = excluded.reason";
-        let args = [system.as_str().into(), clock::millis().into(), redact_numbers(failed.unwrap_or_default()).into()];
-        match store.write(sql, &args).await {
-            Ok(_) => self.0 = Some((is_ok, Instant::now())),
+        match polling::save_poll_status(store, system.as_str(), &redact_numbers(failed.unwrap_or_default())).await {
+            Ok(()) => self.0 = Some((is_ok, Instant::now())),
             Err(error) => tracing::debug!(%system, %error, "cannot record the source status"),
         }
     }
@@ -121,14 +112,9 @@ impl ObservedColumns {
         if self.changed.is_empty() {
             return Ok(());
         }
-        let row = |object: &String| {
-            let names: Vec<String> = self.seen[object].iter().map(|name| redact_numbers(name)).collect();
-            json!([object, Value::from(names).to_string()])
-        };
-        let rows: Vec<Value> = self.changed.iter().map(row).collect();
-        let sql = "INSERT INTO source_columns (system, object, columns, at) SELECT $2, value ->> 0, value ->> 1, $3 FROM {rows} WHERE true \
-                   ON CONFLICT (system, object) DO UPDATE SET columns = excluded.columns, at = excluded.at";
-        tx.execute(sql, &[Value::Array(rows).to_string().into(), system.as_str().into(), clock::millis().into()]).await?;
+        let names = |object: &String| self.seen[object].iter().map(|name| redact_numbers(name)).collect::<Vec<_>>();
+        let objects = self.changed.iter().map(|object| (object.as_str(), names(object))).collect();
+        history::save_columns(tx, system.as_str(), objects).await?;
         self.changed.clear();
         Ok(())
     }
@@ -136,6 +122,8 @@ impl ObservedColumns {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
+
     use super::*;
 
     fn row(data: Value) -> Row {

@@ -21,6 +21,7 @@ pub mod http_push;
 pub mod live;
 pub mod load;
 pub mod login_backoff;
+pub mod repository;
 mod row_fingerprints;
 pub mod secrets;
 pub mod soap;

@@ -89,7 +89,7 @@ async fn inspect(
     // Ignore objects that are no longer configured. They cannot be read again, so the warning would never clear.
     let is_configured =
         |system: &str, object: &str| adapters.iter().any(|spec| spec.slug.as_str() == system && spec.object(object).is_some());
-    for (system, object) in incomplete? {
+    for job::IncompleteReread { system, object } in incomplete? {
         if is_configured(&system, &object) {
             findings.push(skipped_files_warning(&system, &object));
         }

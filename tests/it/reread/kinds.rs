@@ -76,7 +76,8 @@ async fn file_that_always_fails_is_skipped_and_reported() {
     let ended = job::list(&fixture.pipeline.store, None, 1).await.unwrap().remove(0);
     assert!(ended.state == "stopped" && ended.reason.starts_with("CH-3589") && ended.reason.contains(&name), "{ended:?}");
     // The doctor uses this list. Rereading other files does not clear it.
-    for (file, left) in [(Some("b.csv".to_owned()), vec![(ended.system, ended.object)]), (None, Vec::new())] {
+    let incomplete = job::IncompleteReread { system: ended.system, object: ended.object };
+    for (file, left) in [(Some("b.csv".to_owned()), vec![incomplete]), (None, Vec::new())] {
         fixture.request_reread(RereadRequest { file, ..RereadRequest::default() }).await.unwrap();
         let mut again = Rereader::new(fixture.context());
         while Box::pin(again.step(&folder, &shared)).await.unwrap() == Step::More {}

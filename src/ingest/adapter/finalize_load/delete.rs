@@ -1,10 +1,7 @@
 //! Publishes the deletions of a full load in batches, and only then removes their keys.
 
-use serde_json::{Value, json};
-
-use super::{EndedLoad, multi_file::OTHER_PARTS};
 use crate::ingest::{Ingestor, count_new_occurrences, has_overlapping_object};
-use db::{Arg, Error, Slices};
+use db::Error;
 use mapping::Mapped;
 use model::{
     clock,
@@ -13,6 +10,7 @@ use model::{
 use sources::{
     load::{key_store::Tombstone, tombstone_outbox},
     parse_time_millis,
+    repository::loads::{self, EndedLoad, LoadId},
 };
 
 /// Deletions per transaction.
@@ -25,9 +23,8 @@ pub(super) async fn delete(ingestor: &mut Ingestor, object: &str, load: &EndedLo
     loop {
         let keys = vanished(ingestor, load, &after).await?;
         let Some(last) = keys.last() else {
-            let sql = "UPDATE full_load SET state = 'done', at = $4 WHERE system = $1 AND object = $2 AND id = $3 AND state = 'deleting'";
-            let args = [ingestor.spec.slug.as_str().into(), object.into(), load.id.as_str().into(), clock::millis().into()];
-            ingestor.shared.store.write(sql, &args).await?;
+            loads::mark_done(&ingestor.shared.store, LoadId { system: ingestor.spec.slug.as_str(), object, id: &load.id })
+                .await?;
             return Ok(true);
         };
         after.clone_from(&last.id);
@@ -56,45 +53,15 @@ struct VanishedKey {
     sequence: i64,
 }
 
-/// Returns the next keys to delete. It scans in slices, because millions of remaining keys may precede them.
+/// Returns the next keys to delete, with their tombstones decrypted.
 async fn vanished(ingestor: &Ingestor, load: &EndedLoad, after: &str) -> Result<Vec<VanishedKey>, Error> {
-    let sql =
-        "SELECT MAX(id) FROM (SELECT id FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
-    let args: [Arg; 2] = [ingestor.spec.slug.as_str().into(), load.keys.as_str().into()];
-    let (mut slices, mut after) = (Slices::new(&ingestor.shared.store, sql, &args).starting_after(after), after.to_owned());
-    while let Some(last) = slices.read().await?.map(|row| row.text(0)) {
-        let keys = vanished_between(ingestor, load, &after, &last).await?;
-        if !keys.is_empty() {
-            return Ok(keys);
-        }
-        after = last;
-    }
-    Ok(Vec::new())
-}
-
-async fn vanished_between(ingestor: &Ingestor, load: &EndedLoad, after: &str, last: &str) -> Result<Vec<VanishedKey>, Error> {
-    let sql = format!(
-        "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 \
-         AND load_id NOT IN ({OTHER_PARTS}) AND ($7 = '' OR (first_load = $7 AND load_id = '')) AND id > $6 AND id <= $8 \
-         ORDER BY id LIMIT $5"
-    );
-    let args = [
-        ingestor.spec.slug.as_str().into(),
-        load.keys.as_str().into(),
-        load.id.as_str().into(),
-        load.sequence.into(),
-        BATCH.into(),
-        after.into(),
-        load.introduced_by(),
-        last.into(),
-    ];
-    let rows = ingestor.shared.store.read(&sql, &args).await?;
-    let open = |row: &db::Row| {
-        let plain = ingestor.shared.keys.open(&row.text(1));
+    let keys = loads::vanished_keys(&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str()), after, BATCH).await?;
+    let open = |key: loads::VanishedKey| {
+        let plain = ingestor.shared.keys.open(&key.tombstone);
         let tombstone = plain.and_then(|plain| serde_json::from_slice(&plain).ok());
-        Ok(VanishedKey { id: row.text(0), tombstone: tombstone.ok_or_else(db::sealed::decryption_error)?, sequence: row.int(2) })
+        Ok(VanishedKey { id: key.id, tombstone: tombstone.ok_or_else(db::sealed::decryption_error)?, sequence: key.sequence })
     };
-    rows.iter().map(open).collect()
+    keys.into_iter().map(open).collect()
 }
 
 fn to_deletion(load: &EndedLoad, VanishedKey { tombstone, sequence, .. }: &VanishedKey, version: u32) -> Mapped {
@@ -132,28 +99,18 @@ async fn commit_deletions(
     bookdate: &str,
 ) -> Result<(), Error> {
     let system = ingestor.spec.slug.as_str();
-    let rows: Vec<Value> = deleted.iter().map(|key| json!([key.id])).collect();
+    let compared = load.compared(system);
+    let ids: Vec<&str> = deleted.iter().map(|key| key.id.as_str()).collect();
     let mut tx = ingestor.shared.store.begin().await?;
-    let sql = "DELETE FROM load_key WHERE system = $2 AND keys = $3 AND load_id <> $4 AND sequence < $5 \
-               AND id IN (SELECT value ->> 0 FROM {rows})";
-    let args: [Arg; 5] = [
-        Value::Array(rows).to_string().into(),
-        system.into(),
-        load.keys.as_str().into(),
-        load.id.as_str().into(),
-        load.sequence.into(),
-    ];
-    let count = tx.execute(sql, &args).await?;
-    let sent: Vec<(&str, &Event)> = deleted.iter().map(|key| key.id.as_str()).zip(events).collect();
-    tombstone_outbox::insert_tombstones(&mut tx, &ingestor.shared.keys, (system, load.keys.as_str()), &sent).await?;
+    let count = loads::delete_vanished_keys(&mut tx, compared, &ids).await?;
+    let sent: Vec<(&str, &Event)> = ids.into_iter().zip(events).collect();
+    tombstone_outbox::insert_tombstones(&mut tx, &ingestor.shared.keys, compared.keys, &sent).await?;
     let records = if has_overlapping_object(&ingestor.spec, object) {
         count_new_occurrences(&mut tx, events).await?
     } else {
         usize::try_from(count).unwrap_or(usize::MAX)
     };
     ingestor.count(&mut tx, bookdate, records, 0).await?;
-    let sql = "UPDATE full_load SET deleted = deleted + $4 WHERE system = $1 AND object = $2 AND id = $3";
-    let count = i64::try_from(count).unwrap_or(i64::MAX);
-    tx.execute(sql, &[system.into(), object.into(), load.id.as_str().into(), count.into()]).await?;
+    loads::add_deleted(&mut tx, LoadId { system, object, id: &load.id }, count).await?;
     tx.commit().await
 }

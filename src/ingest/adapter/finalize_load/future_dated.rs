@@ -4,13 +4,13 @@
 //! Receivers order by sequence, so a deletion would need a sequence beyond that date, and the key could then never return. Only
 //! the mapping script can give later versions a higher sequence. Every full file reports the keys until it does.
 
-use super::EndedLoad;
 use crate::ingest::Ingestor;
-use db::{Arg, Error, Slices};
+use db::Error;
 use errors::{Code, Fault};
 use sources::{
     BadRow, Batch,
     load::{horizon, key_store::Tombstone},
+    repository::loads::{self, EndedLoad, KeysBeyond},
 };
 
 /// Keys are dated more than a year in the future.
@@ -23,15 +23,8 @@ pub(super) async fn report(ingestor: &mut Ingestor, object: &str, load: &EndedLo
     if load.is_late || load.sequence > horizon {
         return Ok(true);
     }
-    let sql = "SELECT MAX(id), COUNT(CASE WHEN sequence > $3 THEN 1 END), MIN(CASE WHEN sequence > $3 THEN sealed END) \
-               FROM (SELECT id, sequence, sealed FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
-    let args: [Arg; 3] = [ingestor.spec.slug.as_str().into(), load.keys.as_str().into(), horizon.into()];
-    let (mut slices, mut keys, mut sample) = (Slices::new(&ingestor.shared.store, sql, &args), 0_i64, None);
-    while let Some(row) = slices.read().await? {
-        keys += row.int(1);
-        sample = sample.or_else(|| row.optional_text(2));
-    }
-    let Some(sample) = sample else { return Ok(true) };
+    let beyond = loads::keys_beyond(&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str()).keys, horizon).await?;
+    let Some(KeysBeyond { count: keys, sample }) = beyond else { return Ok(true) };
     // A file without rows is dated by time even if its keys use a counter.
     let sample = ingestor.shared.keys.open(&sample).and_then(|plain| serde_json::from_slice::<Tombstone>(&plain).ok());
     if sample.is_some_and(|tombstone| tombstone.is_counted) {

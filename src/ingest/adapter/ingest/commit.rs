@@ -7,10 +7,11 @@ use serde_json::json;
 
 use super::{Ingestor, MappedBatch};
 use crate::{
+    repository::polling,
     row_dead_letters,
     spec::{AdapterSpec, ObjectSpec, SourceKind},
 };
-use db::{Arg, Error, Tx};
+use db::{Error, Tx};
 use dead_letters::DeadLetter;
 use ledger::{Entry, Kind, source_counts};
 use mapping::Row;
@@ -29,7 +30,7 @@ impl Ingestor {
     ) -> Result<(), Error> {
         let mut tx = self.shared.store.begin().await?;
         if let Some((object, previous)) = from {
-            save_position(&mut tx, &self.spec.slug, object, (previous, &batch.next)).await?;
+            save_position(&mut tx, &self.spec.slug, object, previous, &batch.next).await?;
         }
         if let (Some(load), Some((object, _))) = (&batch.load, from) {
             let key_store = key_store::KeyStore { system: &self.spec.slug, object, load, keys: &self.shared.keys };
@@ -130,26 +131,14 @@ pub(crate) async fn count_new_occurrences(tx: &mut Tx, events: &[Event]) -> Resu
 /// The rows are kept permanently, like `arrival`. A page or push may repeat at any time, and counting it twice would show as
 /// a gap in reconciliation.
 pub(crate) async fn insert_new_occurrences(tx: &mut Tx, records: &[(&Event, i64)]) -> Result<Vec<String>, Error> {
-    let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
-               ON CONFLICT DO NOTHING RETURNING occurrence";
-    let rows = Arg::rows(records.iter().map(|(event, order_key)| (&event.occurrence, *order_key)));
-    let inserted = tx.read(sql, &[rows]).await?;
-    Ok(inserted.iter().map(|row| row.text(0)).collect())
+    let occurrences: Vec<_> = records.iter().map(|(event, order_key)| (&event.occurrence, *order_key)).collect();
+    crate::foreign::ledger::insert_counted(tx, &occurrences).await
 }
 
 /// Advances the position with a compare-and-swap against `previous`. This fails if another reader, such as a previous process
 /// that is still running, has moved it. The records would otherwise be counted twice.
-async fn save_position(
-    tx: &mut Tx,
-    system: &System,
-    object: &str,
-    (previous, next): (&Position, &Position),
-) -> Result<(), Error> {
-    let args = [system.as_str().into(), object.into(), (&next.0).into(), clock::millis().into(), (&previous.0).into()];
-    let sql = "INSERT INTO position (system, object, position, updated_at) VALUES ($1, $2, $3, $4) \
-               ON CONFLICT (system, object) DO UPDATE SET position = excluded.position, updated_at = excluded.updated_at \
-               WHERE position.position = $5";
-    if tx.execute(sql, &args).await? == 0 {
+async fn save_position(tx: &mut Tx, system: &System, object: &str, previous: &Position, next: &Position) -> Result<(), Error> {
+    if !polling::swap_position(tx, system.as_str(), object, previous, next).await? {
         return Err(Error::Conflict(format!("the position of `{object}` was moved by another reader")));
     }
     Ok(())

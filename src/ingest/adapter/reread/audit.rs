@@ -7,14 +7,15 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use rustc_hash::FxHasher;
-use serde_json::{Value, json};
 
 use super::{
     dry_run::{DryRunReport, look},
     job::{RereadRequest, request_reread},
 };
+pub use crate::repository::polling::{AuditResult, audit_results as latest_results};
 use crate::{
     ingest::AdapterContext,
+    repository::polling::{self, AuditFinding},
     spec::{AdapterSpec, SourceKind},
 };
 use control::PauseTarget;
@@ -31,17 +32,6 @@ const RECHECK_DELAY: Duration = Duration::from_secs(3);
 /// Nightly audits start at 01:00 and are spread over three hours.
 const WINDOW_START_SECS: u64 = 3600;
 const WINDOW_SECS: u64 = 3 * 3600;
-
-/// The latest audit result of one object.
-#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
-pub struct AuditResult {
-    pub system: String,
-    pub object: String,
-    pub at: i64,
-    pub seen: i64,
-    pub missing: i64,
-    pub reason: String,
-}
 
 impl AuditResult {
     /// Whether the source reports a total that includes rows its pages do not return. Such rows cannot be audited.
@@ -73,8 +63,14 @@ pub async fn audit(
         }
     }
     let reason = |report: &DryRunReport| if report.is_below_total { BELOW_TOTAL.to_string() } else { String::new() };
-    let rows = reports.iter().map(|report| json!([report.object, report.rows, report.missing, reason(report)])).collect();
-    save_results(store, spec.slug.as_str(), rows).await.map_err(|error| vec![error.fault()])?;
+    let findings = reports.iter().map(|report| AuditFinding {
+        object: &report.object,
+        seen: report.rows,
+        missing: report.missing,
+        reason: reason(report),
+    });
+    let findings: Vec<AuditFinding<'_>> = findings.collect();
+    polling::save_audit(store, spec.slug.as_str(), &findings).await.map_err(|error| vec![error.fault()])?;
     if request.object.is_none() {
         delete_stale_results(store, spec.slug.as_str(), &reports).await.map_err(|error| vec![error.fault()])?;
     }
@@ -84,40 +80,13 @@ pub async fn audit(
 /// After a full audit, deletes the results of objects that no longer exist, and any failed nightly audit (stored with an empty
 /// object name).
 async fn delete_stale_results(store: &Store, system: &str, reports: &[DryRunReport]) -> Result<(), Error> {
-    let objects: Vec<Value> = reports.iter().map(|report| json!([report.object])).collect();
-    let sql = "DELETE FROM audit WHERE system = $2 AND object NOT IN (SELECT value ->> 0 FROM {rows})";
-    store.write(sql, &[Value::Array(objects).to_string().into(), system.into()]).await.map(drop)
-}
-
-async fn save_results(store: &Store, system: &str, rows: Vec<Value>) -> Result<(), Error> {
-    let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) \
-               SELECT $2, value ->> 0, $3, CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
-               ON CONFLICT (system, object) DO UPDATE SET at = excluded.at, seen = excluded.seen, missing = excluded.missing, reason = excluded.reason";
-    store.write(sql, &[Value::Array(rows).to_string().into(), system.into(), clock::millis().into()]).await.map(drop)
+    let objects: Vec<&str> = reports.iter().map(|report| report.object.as_str()).collect();
+    polling::retain_audits(store, system, &objects).await
 }
 
 /// Records that a poll returned fewer rows than the server's total. The finding stays until an audit of the object clears it.
 pub(crate) async fn record_below_total(store: &Store, system: &str, object: &str) -> Result<(), Error> {
-    let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) VALUES ($1, $2, $3, 0, 0, $4) \
-               ON CONFLICT (system, object) DO UPDATE SET reason = excluded.reason";
-    store.write(sql, &[system.into(), object.into(), clock::millis().into(), BELOW_TOTAL.to_string().into()]).await.map(drop)
-}
-
-/// Returns the latest audit results of all sources.
-///
-/// # Errors
-/// The database failed.
-pub async fn latest_results(store: &Store) -> Result<Vec<AuditResult>, Error> {
-    let rows = store.read("SELECT system, object, at, seen, missing, reason FROM audit ORDER BY system, object", &[]).await?;
-    let to_result = |row: &db::Row| AuditResult {
-        system: row.text(0),
-        object: row.text(1),
-        at: row.int(2),
-        seen: row.int(3),
-        missing: row.int(4),
-        reason: row.text(5),
-    };
-    Ok(rows.iter().map(to_result).collect())
+    polling::set_audit_reason(store, system, object, &BELOW_TOTAL.to_string()).await
 }
 
 /// Audits a system every night until cancelled. The audit runs alongside normal polling and changes no records.
@@ -144,8 +113,8 @@ pub async fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContex
         if let Err(faults) = audited {
             let reason = Faults(faults).to_string();
             tracing::warn!(system = %slug, reason, "the nightly source audit failed");
-            let rows = vec![json!(["", 0, 0, redact_numbers(&reason)])];
-            if let Err(error) = save_results(&shared.store, &slug, rows).await {
+            let failure = AuditFinding { object: "", seen: 0, missing: 0, reason: redact_numbers(&reason) };
+            if let Err(error) = polling::save_audit(&shared.store, &slug, &[failure]).await {
                 tracing::debug!(%error, "cannot save the audit result");
             }
         }
@@ -175,9 +144,7 @@ pub async fn catch_up_deletion_scan(spec: &AdapterSpec, shared: &AdapterContext)
 async fn is_deletion_scan_missed(store: &Store, slug: &str, now: i64) -> Result<bool, Error> {
     let today = clock::midnight(clock::second_of(now).date()) + i64::try_from(second_of_night(slug)).unwrap_or_default() * 1000;
     let last = if today <= now { today } else { today - clock::DAY_MS };
-    let sql = "SELECT 1 FROM source_turn WHERE system = $1 AND at > 0 AND since < $2 \
-               AND NOT EXISTS (SELECT 1 FROM reread WHERE system = $1 AND listing = 1 AND asked_at >= $2)";
-    Ok(!store.read(sql, &[slug.into(), last.into()]).await?.is_empty())
+    polling::lacks_deletion_scan(store, slug, last).await
 }
 
 fn has_polled_full_loads(spec: &AdapterSpec) -> bool {

@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use crate::foreign::dead_letters::{UnmappedRow, UnmappedRowFilter, unmapped_rows};
 use crate::row_dead_letters::{DEAD_LETTER_ORIGIN_PREFIX, take_mapping_context};
 use db::Store;
 use errors::Fault;
@@ -38,22 +39,19 @@ struct DeadLetterCursor {
 impl Source for DeadLetterSource {
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut last: DeadLetterCursor = serde_json::from_value(position.0.clone()).unwrap_or_default();
-        let sql = "SELECT id, place, body, faults, at FROM dead WHERE system = $1 AND dataset = $2 AND stage = 'map' AND state = 'rejected' AND at >= $3 \
-                   AND (place, id) > ($4, $5) ORDER BY place, id LIMIT $6";
-        let args = [
-            self.system.as_str().into(),
-            self.object.as_str().into(),
-            self.since.into(),
-            last.place.into(),
-            last.id.as_str().into(),
-            i64::try_from(max).unwrap_or(i64::MAX).into(),
-        ];
-        let dead_letters = self.store.read(sql, &args).await.map_err(|error| {
+        let filter = UnmappedRowFilter {
+            system: self.system.as_str(),
+            object: &self.object,
+            since: self.since,
+            after: (last.place, &last.id),
+            limit: i64::try_from(max).unwrap_or(i64::MAX),
+        };
+        let dead_letters = unmapped_rows(&self.store, &filter).await.map_err(|error| {
             Error::Unreachable(Fault::new(UNREACHABLE, "the hub's database is unavailable").hint(error.fault().to_string()))
         })?;
         let mut batch = Batch { more: dead_letters.len() >= max, ..Batch::default() };
         for dead_letter in &dead_letters {
-            last = DeadLetterCursor { place: dead_letter.int(1), id: dead_letter.text(0) };
+            last = DeadLetterCursor { place: dead_letter.ordinal, id: dead_letter.id.clone() };
             batch.rows.extend(self.row(dead_letter).map_err(|error| Error::Unreachable(error.fault()))?);
         }
         batch.next = Position(serde_json::to_value(&last).unwrap_or_default());
@@ -69,8 +67,8 @@ impl Source for DeadLetterSource {
 impl DeadLetterSource {
     /// Rebuilds the original row with its header and original clock. Returns `None` if the dead letter does not hold a complete
     /// row.
-    fn row(&self, dead_letter: &db::Row) -> Result<Option<Row>, db::Error> {
-        let body = db::sealed::open(&self.keys, dead_letter.str(2))?;
+    fn row(&self, dead_letter: &UnmappedRow) -> Result<Option<Row>, db::Error> {
+        let body = db::sealed::open(&self.keys, &dead_letter.body)?;
         let Ok(mut data) = serde_json::from_slice::<serde_json::Value>(&body) else { return Ok(None) };
         let (header, at) = take_mapping_context(&mut data);
         // A row from before a column rename would be mapped with a null for that column. Skip it: the table has the row in its
@@ -78,15 +76,15 @@ impl DeadLetterSource {
         if !self.required.iter().all(|column| has_column(&data, column)) {
             return Ok(None);
         }
-        let read_at = FirstRead { at: at.unwrap_or_else(|| dead_letter.int(4)), is_superseded: true }.clock();
+        let read_at = FirstRead { at: at.unwrap_or(dead_letter.at), is_superseded: true }.clock();
         let mut metadata = json!({ "read_at": clock::rfc3339(read_at), "today": clock::iso_date(read_at.date()) });
         if let Some(header) = header {
             metadata["header"] = header;
         }
-        let faults: Vec<Fault> = serde_json::from_str(&dead_letter.text(3)).unwrap_or_default();
+        let faults: Vec<Fault> = serde_json::from_str(&dead_letter.faults).unwrap_or_default();
         Ok(Some(Row {
             object: self.object.clone(),
-            origin: format!("{DEAD_LETTER_ORIGIN_PREFIX}{}", dead_letter.text(0)),
+            origin: format!("{DEAD_LETTER_ORIGIN_PREFIX}{}", dead_letter.id),
             file: faults.into_iter().find_map(|fault| fault.place.file).unwrap_or_else(|| self.object.clone()),
             number: 0,
             data: data.into(),

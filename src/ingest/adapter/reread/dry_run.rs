@@ -4,7 +4,6 @@ use std::{hash::BuildHasher, sync::Arc};
 
 use rustc_hash::{FxBuildHasher, FxHashSet};
 use serde::Serialize;
-use serde_json::{Value, json};
 
 use super::{
     classified::{Item, Missing},
@@ -12,11 +11,17 @@ use super::{
     missed_updates::MissedUpdates,
     reader::Reader,
     request::{INVALID_REQUEST, RereadRequest, objects},
-    run::{load_poll_position, start_position},
+    run::start_position,
     sources::options_of,
     unread::Unread,
 };
-use crate::spec::AdapterSpec;
+use crate::{
+    repository::{
+        polling,
+        rereads::{self, MissingIds},
+    },
+    spec::AdapterSpec,
+};
 use db::{Error, Store};
 use errors::{Code, Fault};
 use settings::keys::Keys;
@@ -71,7 +76,8 @@ pub async fn look(
     let mut reader = Reader::new(Arc::clone(spec), store.clone(), keys.clone(), "look", request.deliver);
     let mut reports = Vec::new();
     for (object, mut source) in sources.into_iter().filter(|(object, _)| objects.contains(object)) {
-        let poll_position = load_poll_position(store, spec.slug.as_str(), &object).await.map_err(|error| vec![error.fault()])?;
+        let poll_position =
+            polling::load_position(store, spec.slug.as_str(), &object).await.map_err(|error| vec![error.fault()])?;
         let start = start_position(Some(source.as_ref()), request.since.as_deref().unwrap_or_default(), &poll_position);
         let position = start.map_err(|reason| vec![Fault::new(INVALID_REQUEST, reason)])?;
         let report = scan_object(&mut reader, object, source.as_mut(), position, &poll_position).await;
@@ -143,12 +149,8 @@ impl DryRunReport {
     /// # Errors
     /// The database failed.
     pub async fn recheck_missing(&mut self, store: &Store) -> Result<(), Error> {
-        let rows: Vec<Value> = self.suspects.iter().map(|suspect| json!([suspect.id, suspect.object])).collect();
-        let sql = "SELECT value ->> 0 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM arrival WHERE occurrence = value ->> 0 \
-                   AND state <> 'early') AND NOT EXISTS (SELECT 1 FROM fence WHERE object_id = value ->> 1) \
-                   AND NOT EXISTS (SELECT 1 FROM dead WHERE id = value ->> 0)";
-        let still_missing = store.read(sql, &[Value::Array(rows).to_string().into()]).await?;
-        let still_missing: FxHashSet<String> = still_missing.iter().map(|row| row.text(0)).collect();
+        let ids: Vec<_> = self.suspects.iter().map(|suspect| MissingIds { id: &suspect.id, object: &suspect.object }).collect();
+        let still_missing = rereads::still_missing(store, &ids).await?;
         let found = self.suspects.iter().filter(|suspect| !still_missing.contains(&suspect.id)).count();
         self.suspects.retain(|suspect| still_missing.contains(&suspect.id));
         self.missing -= found as u64;

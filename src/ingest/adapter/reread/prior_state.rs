@@ -4,16 +4,15 @@ mod rejected;
 pub(super) mod ties;
 
 use rustc_hash::{FxHashMap, FxHashSet};
-use serde_json::{Value, json};
 
 use super::classify::{LatestVersion, RereadAction};
-use db::{Arg, Error, Store};
-use dead_letters::json_ids;
+use crate::repository::rereads::{self, RecordIds, RecordTrace};
+use db::{Error, Store};
 use ledger::line;
 use model::event::{Event, EventId, Occurrence};
 use rejected::Rejected;
 use settings::keys::Keys;
-use versions::latest::{self, WITHOUT_BODY};
+use versions::latest;
 
 /// Counted values below this are timestamps in milliseconds, not order keys.
 const MIN_ORDER_KEY: i64 = 1_000_000_000_000_000;
@@ -64,9 +63,8 @@ async fn latest_event_ids(store: &Store, objects: Vec<&str>) -> Result<FxHashMap
     if objects.is_empty() {
         return Ok(FxHashMap::default());
     }
-    let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-    let rows = store.read(sql, &[json_ids(objects.into_iter()).into()]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
+    let events = crate::foreign::versions::latest_events(store, &objects).await?;
+    Ok(events.into_iter().map(|latest| (latest.object_id, latest.event_id)).collect())
 }
 
 impl PriorState {
@@ -80,37 +78,29 @@ impl PriorState {
     ) -> Result<Self, Error> {
         let mut prior = Self::default();
         prior.load_dead_letters(store, rows).await?;
-        let ids = lookups.iter().map(|lookup| {
-            json!([lookup.first, lookup.event.occurrence.as_str(), lookup.object, lookup.event.partitionkey.as_str()])
+        let ids = lookups.iter().map(|lookup| RecordIds {
+            first_occurrence: lookup.first,
+            occurrence: lookup.event.occurrence.as_str(),
+            object: lookup.object,
+            partition: lookup.event.partitionkey.as_str(),
         });
-        let ids = Value::Array(ids.collect()).to_string();
-        let zero = "CAST(0 AS BIGINT)";
-        let sql = format!(
-            "SELECT CASE WHEN state = 'early' THEN state ELSE 'arrived' END, occurrence, bookdate, {zero}, {zero} FROM arrival \
-             WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
-             UNION ALL SELECT CASE WHEN {WITHOUT_BODY} THEN 'bare' ELSE 'word' END, object_id, said, sequence, county \
-             FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
-             UNION ALL SELECT CASE WHEN doubt = '' THEN 'own' ELSE 'doubted' END, object_id, said, sequence, read_at FROM reread_word \
-             WHERE id = $2 AND object_id IN (SELECT value ->> 2 FROM {{rows}}) \
-             UNION ALL SELECT DISTINCT 'rejected', partition_key, '', {zero}, {zero} FROM dead \
-             WHERE partition_key IN (SELECT value ->> 3 FROM {{rows}}) AND stage = 'route' AND state = 'rejected'"
-        );
+        let ids: Vec<RecordIds<'_>> = ids.collect();
         let mut rejected = FxHashSet::default();
-        for row in store.read(&sql, &[ids.into(), reread_id.into()]).await? {
-            let (kind, name) = (row.text(0), row.text(1));
-            match kind.as_str() {
-                "arrived" => drop(prior.arrived.insert(name)),
-                "early" => drop(prior.early.insert(name, row.text(2))),
-                "rejected" => drop(rejected.insert(name)),
-                kind => {
-                    if kind == "doubted" {
-                        prior.deferred.insert(name.clone(), row.int(4));
+        for trace in rereads::record_traces(store, reread_id, &ids).await? {
+            match trace {
+                RecordTrace::Arrived { occurrence } => drop(prior.arrived.insert(occurrence)),
+                RecordTrace::Early { occurrence, bookdate } => drop(prior.early.insert(occurrence, bookdate)),
+                RecordTrace::Rejected { partition } => drop(rejected.insert(partition)),
+                RecordTrace::Routed { object, content_key, sequence, area, is_hash_only: hash_only } => {
+                    prior.keep_newer(object, LatestVersion { content_key, sequence, at: 0, from_reread: false, hash_only, area });
+                }
+                RecordTrace::Reread { object, content_key, sequence, read_at: at, has_deferred } => {
+                    if has_deferred {
+                        prior.deferred.insert(object.clone(), at);
                     }
-                    let (from_reread, hash_only) = (!matches!(kind, "word" | "bare"), kind == "bare");
-                    let (at, area) = if from_reread { (row.int(4), 0) } else { (0, row.int(4)) };
-                    prior.word(
-                        name,
-                        LatestVersion { content_key: row.text(2), sequence: row.int(3), at, from_reread, hash_only, area },
+                    prior.keep_newer(
+                        object,
+                        LatestVersion { content_key, sequence, at, from_reread: true, hash_only: false, area: 0 },
                     );
                 }
             }
@@ -148,12 +138,11 @@ impl PriorState {
         if not_arrived.is_empty() {
             return Ok(());
         }
-        let sql = "SELECT event_id, occurrence, state FROM dead WHERE event_id IN (SELECT value ->> 0 FROM {rows}) \
-                   AND COALESCE(stage = 'route', FALSE)";
-        let dead_letters = store.read(sql, &[json_ids(not_arrived.into_iter()).into()]).await?;
-        let failed = dead_letters.iter().filter(|row| !matches!(row.str(2), "replayed" | "rejected"));
-        let failed: FxHashSet<&str> = failed.map(|row| row.str(0)).collect();
-        self.arrived.extend(dead_letters.iter().filter(|row| failed.contains(row.str(0))).map(|row| row.text(1)));
+        let attempts = crate::foreign::dead_letters::routing_attempts(store, &not_arrived).await?;
+        let failed = attempts.iter().filter(|attempt| !attempt.is_replayed_or_rejected);
+        let failed: FxHashSet<&str> = failed.map(|attempt| attempt.event_id.as_str()).collect();
+        let arrived = attempts.iter().filter(|attempt| failed.contains(attempt.event_id.as_str()));
+        self.arrived.extend(arrived.map(|attempt| attempt.occurrence.clone()));
         Ok(())
     }
 
@@ -191,9 +180,8 @@ impl PriorState {
             return Ok(());
         }
         let occurrences: Vec<String> = entries.iter().filter_map(occurrence_of).collect();
-        let sql = "SELECT occurrence, at FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND at >= $2";
-        let counted = store.read(sql, &[Arg::rows(occurrences), MIN_ORDER_KEY.into()]).await?;
-        let order_keys: FxHashMap<String, i64> = counted.iter().map(|row| (row.text(0), row.int(1))).collect();
+        let counted = crate::foreign::ledger::counted_order_keys(store, &occurrences, MIN_ORDER_KEY).await?;
+        let order_keys: FxHashMap<String, i64> = counted.into_iter().collect();
         for line in entries {
             let Some(object) = objects.get(&line.event_id) else { continue };
             if let Some(version) = self.versions.get_mut(object).filter(|version| !version.from_reread) {
@@ -227,7 +215,7 @@ impl PriorState {
     }
 
     /// Keeps the newer version. Versions that this reread published may not have reached the router yet.
-    fn word(&mut self, object: String, version: LatestVersion) {
+    fn keep_newer(&mut self, object: String, version: LatestVersion) {
         let version = LatestVersion { content_key: latest::strip_redelivery_marker(&version.content_key).to_owned(), ..version };
         let newer = |previous: &LatestVersion| {
             version.sequence > previous.sequence || (version.sequence == previous.sequence && version.from_reread)
@@ -238,11 +226,10 @@ impl PriorState {
     }
 
     async fn load_dead_letters(&mut self, store: &Store, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
-        let sql = "SELECT id, bookdate, place FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows}) \
-                   AND COALESCE(state = 'rejected' AND stage IN ('decode', 'map'), FALSE)";
-        let found = store.read(sql, &[json_ids(ids).into()]).await?;
+        let ids: Vec<&str> = ids.collect();
+        let found = crate::foreign::dead_letters::rejected_source_rows(store, &ids).await?;
         self.dead_letters =
-            found.iter().map(|row| (row.text(0), RowDeadLetter { bookdate: row.text(1), order_key: row.int(2) })).collect();
+            found.into_iter().map(|row| (row.id, RowDeadLetter { bookdate: row.bookdate, order_key: row.ordinal })).collect();
         Ok(())
     }
 
@@ -287,6 +274,8 @@ impl PriorState {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use std::sync::Arc;
 
     use super::*;

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
-use crate::spec::{AdapterSpec, ObjectSpec, SourceKind};
+use crate::{
+    repository::rereads::{self, NewReread},
+    spec::{AdapterSpec, ObjectSpec, SourceKind},
+};
 use db::{Error, Store, restored};
 use errors::{Code, Fault};
 use ledger::{Kind, actor::operator_entry, chain::append_shared};
@@ -117,8 +120,7 @@ pub async fn after_restore(store: &Store, keys: &Keys, specs: &[Arc<AdapterSpec>
 pub(super) async fn is_restoring(store: &Store, system: &str) -> Result<bool, Error> {
     let Some(at) = restored::last(store).await? else { return Ok(false) };
     let id = reread_id(system, &restore_cause(at, system));
-    let rows = store.read("SELECT 1 FROM reread WHERE id = $1 AND state = 'open' LIMIT 1", &[id.as_str().into()]).await?;
-    Ok(!rows.is_empty())
+    rereads::is_open(store, &id).await
 }
 
 fn restore_cause(at: i64, system: &str) -> String {
@@ -144,24 +146,19 @@ async fn insert_jobs(
     let now = clock::millis();
     let cause = restore.map_or_else(|| format!("again/{now}/{objects:?}/{since}/{file}"), |at| restore_cause(at, system));
     let id = reread_id(system, &cause);
-    let rows: Vec<Value> = objects.iter().enumerate().map(|(ordinal, object)| json!([object, ordinal])).collect();
-    let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, refused, reason, asked_at, at) \
-               SELECT $2, $3, value ->> 0, CAST(value ->> 1 AS BIGINT), $4, $5, $6, $8, 'open', 'null', 0, 0, 0, 0, '', $7, $7 FROM {rows} \
-               WHERE NOT EXISTS (SELECT 1 FROM reread WHERE id = $2 OR ($9 = 0 AND system = $3 AND object = value ->> 0 AND since = $4 \
-               AND file = $5 AND deliver = $6 AND listing = $8 AND state = 'open')) ON CONFLICT DO NOTHING";
-    let args = [
-        Value::Array(rows).to_string().into(),
-        id.as_str().into(),
-        system.into(),
-        since.as_str().into(),
-        file.as_str().into(),
-        i64::from(request.deliver).into(),
-        now.into(),
-        i64::from(request.deletions).into(),
-        i64::from(restore.is_some()).into(),
-    ];
+    let reread = NewReread {
+        id: &id,
+        system,
+        objects,
+        since: &since,
+        file: &file,
+        deliver: request.deliver,
+        deletions: request.deletions,
+        is_deduplicated_by_id: restore.is_some(),
+        asked_at: now,
+    };
     let mut tx = store.begin().await?;
-    if tx.execute(sql, &args).await? == 0 {
+    if !rereads::insert_jobs(&mut tx, &reread).await? {
         return Ok(None);
     }
     // A file name may contain a citizen's ID number.

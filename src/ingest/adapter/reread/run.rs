@@ -5,21 +5,23 @@ use std::{path::Path, sync::Arc};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{
-    after_restore,
-    job::{self, RereadJob},
-    sources::open_sources,
-    stall::Stall,
-    unread::Unread,
-    work::BatchProcessor,
-};
+use super::{after_restore, job::RereadJob, sources::open_sources, stall::Stall, unread::Unread, work::BatchProcessor};
 use crate::{
     ingest::AdapterContext,
+    repository::{
+        polling,
+        rereads::{self, StepCounts},
+    },
     spec::{AdapterSpec, SourceKind},
 };
 use db::{Error, Store};
 use errors::{Code, Fault, Faults};
-use sources::{Batch, Position, Source, SourceContext, file::QUARANTINE, parse_time_millis};
+use sources::{
+    Batch, Position, Source, SourceContext,
+    file::QUARANTINE,
+    parse_time_millis,
+    repository::history::{self, SourceObject},
+};
 
 /// The pages shifted during a reread.
 const PAGES_SHIFTED: Code = Code::new(3587);
@@ -125,7 +127,7 @@ impl Rereader {
     pub async fn step(&mut self, dir: &Path, shared: &AdapterContext) -> Result<Step, StepError> {
         let failed = |error: Error| error.to_string();
         let (previous, system) = (self.active.take(), dir.file_name().unwrap_or_default().to_string_lossy());
-        let Some(order) = job::next(&shared.store, &system).await.map_err(failed)? else { return Ok(Step::Idle) };
+        let Some(order) = rereads::next(&shared.store, &system).await.map_err(failed)? else { return Ok(Step::Idle) };
         // A job that was stopped between two steps is not continued.
         let mut active = match previous.filter(|active| (&active.job.id, &active.job.object) == (&order.id, &order.object)) {
             Some(active) => active,
@@ -166,7 +168,7 @@ async fn begin(dir: &Path, job: &RereadJob, shared: &AdapterContext, context: &S
         return Err(("the adapter no longer has this object".to_owned(), true));
     }
     let poll_position =
-        load_poll_position(&shared.store, &job.system, &job.object).await.map_err(|error| (error.to_string(), false))?;
+        polling::load_position(&shared.store, &job.system, &job.object).await.map_err(|error| (error.to_string(), false))?;
     let parts = open_sources(&spec, job, shared, context).map_err(|reason| (reason, false))?;
     let mut cursor: RereadCursor = serde_json::from_value(job.position.clone()).unwrap_or_default();
     if job.position.is_null() {
@@ -192,13 +194,6 @@ fn pages_shifted_error() -> Fault {
 pub(super) fn start_position(source: Option<&dyn Source>, since: &str, poll_position: &Position) -> Result<Position, String> {
     let Some(source) = source.filter(|_| !since.is_empty()) else { return Ok(Position::default()) };
     source.since(since, poll_position).ok_or_else(|| format!("`{since}` is not a valid starting point for this source"))
-}
-
-/// Loads the position of an object's normal polling.
-pub async fn load_poll_position(store: &Store, system: &str, object: &str) -> Result<Position, Error> {
-    let sql = "SELECT position FROM position WHERE system = $1 AND object = $2";
-    let rows = store.read(sql, &[system.into(), object.into()]).await?;
-    Ok(rows.first().and_then(|row| serde_json::from_str(&row.text(0)).ok()).unwrap_or_default())
 }
 
 impl ActiveReread {
@@ -241,7 +236,7 @@ impl ActiveReread {
     /// Finishes the object. Deferred versions are resolved after the last object of the reread.
     async fn end(&mut self, store: &Store) -> Result<Step, String> {
         let failed = |error: Error| error.to_string();
-        let is_last = !self.job.has_open_siblings(store).await.map_err(failed)?;
+        let is_last = !rereads::has_open_siblings(store, &self.job).await.map_err(failed)?;
         if is_last && self.work.publish_deferred(&self.job).await.map_err(failed)? {
             return Ok(Step::More);
         }
@@ -251,7 +246,7 @@ impl ActiveReread {
 
     async fn close(&mut self, store: &Store, is_last: bool) -> Result<(), Error> {
         let mut tx = store.begin().await?;
-        self.job.advance(&mut tx, &Value::Null, true, [0; 4]).await?;
+        self.job.advance(&mut tx, &Value::Null, true, StepCounts::default()).await?;
         if let Some(fault) = self.cursor.unread.fault().or_else(|| self.cursor.has_shifted.then(pages_shifted_error)) {
             self.job.mark_incomplete(&mut tx, &fault.to_string()).await?;
             let (system, object) = (self.job.system.as_str(), self.job.object.as_str());
@@ -259,13 +254,13 @@ impl ActiveReread {
         }
         if is_last {
             // Deleting millions of rows would exceed the statement timeout. `purge_versions` deletes the rest.
-            tx.execute(super::job::DELETE_VERSIONS_CHUNK, &[self.job.id.as_str().into()]).await?;
+            rereads::delete_versions_chunk_in(&mut tx, &self.job.id).await?;
         }
         if self.pushed {
             // Only the sender has the other pushed rows. Allow it to resend them under the same ids.
-            let sql = "DELETE FROM push_seen WHERE system = $1 AND object = $2 AND at >= $3";
             let since = parse_time_millis(&self.job.since).unwrap_or_default();
-            tx.execute(sql, &[self.job.system.as_str().into(), self.job.object.as_str().into(), since.into()]).await?;
+            history::delete_pushes_since(&mut tx, SourceObject { system: &self.job.system, object: &self.job.object }, since)
+                .await?;
         }
         tx.commit().await
     }

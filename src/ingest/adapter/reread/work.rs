@@ -8,12 +8,13 @@ use serde_json::{Value, json};
 use super::{classified::ClassifiedBatch, classify::RereadAction, job::RereadJob, reader::Reader};
 use crate::{
     ingest::{AdapterContext, Ingestor, insert_new_occurrences, rejection_entry},
+    repository::rereads::{self, StepCounts},
     row_dead_letters,
     spec::AdapterSpec,
 };
 use db::{Error, Tx};
 use dead_letters::{
-    DeadLetter, json_ids,
+    DeadLetter,
     replayed::{self, CloseReason, ClosedDeadLetter},
 };
 use ledger::{Entry, Kind, source_counts};
@@ -105,7 +106,8 @@ impl BatchProcessor {
                 return Ok(false);
             }
             let mut tx = self.reader.store.begin().await?;
-            job.advance(&mut tx, &job.position, false, [0, sent, 0, total - sent]).await?;
+            job.advance(&mut tx, &job.position, false, StepCounts { sent, rejected: total - sent, ..StepCounts::default() })
+                .await?;
             tx.commit().await?;
         }
     }
@@ -121,13 +123,11 @@ impl BatchProcessor {
     /// Marks the latest version of unchanged records that must be redelivered, so that the router treats the repeat as a change.
     async fn mark_for_redelivery(&self, job: &RereadJob, parts: &ClassifiedBatch) -> Result<(), Error> {
         let outgoing = parts.items.iter().filter(|item| job.deliver && item.action == RereadAction::Publish);
-        let rows: Vec<Value> = outgoing.map(|item| json!([item.object, item.event.content_key(), REDELIVERY_MARKER])).collect();
-        if rows.is_empty() {
+        let latest: Vec<(&str, String)> = outgoing.map(|item| (item.object.as_str(), item.event.content_key())).collect();
+        if latest.is_empty() {
             return Ok(());
         }
-        let sql = "UPDATE fence SET said = fence.said || (value ->> 2) FROM {rows} \
-                   WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 1";
-        self.reader.store.write(sql, &[Value::Array(rows).to_string().into()]).await.map(drop)
+        crate::foreign::versions::append_to_content_keys(&self.reader.store, &latest, REDELIVERY_MARKER).await
     }
 
     async fn commit(&mut self, job: &RereadJob, batch: &Batch, parts: &ClassifiedBatch, next: &Value) -> Result<(), Error> {
@@ -161,14 +161,18 @@ impl BatchProcessor {
             // The skipped file may hold later versions than the deferred ones, and publishing those would undo them. The
             // exception is an object for which this reread already published an earlier version, which the deferred one must
             // override.
-            let sql = "UPDATE reread_word SET doubt = '' WHERE id = $1 AND doubt <> '' AND said = ''";
-            tx.execute(sql, &[job.id.as_str().into()]).await?;
+            rereads::clear_deferred_of_unpublished(&mut tx, &job.id).await?;
         }
         self.ingestor.columns.persist(&mut tx, &system).await?;
         self.ingestor.chain.append(&mut tx, &entries).await?;
         let sent =
             parts.items.iter().filter(|item| matches!(item.action, RereadAction::Publish | RereadAction::PublishLate)).count();
-        let counts = [batch.rows.len() + batch.bad.len(), sent, resolved, dead_letters.len()].map(to_i64);
+        let counts = StepCounts {
+            seen: to_i64(batch.rows.len() + batch.bad.len()),
+            sent: to_i64(sent),
+            resolved: to_i64(resolved),
+            rejected: to_i64(dead_letters.len()),
+        };
         job.advance(&mut tx, next, false, counts).await?;
         tx.commit().await
     }
@@ -200,11 +204,9 @@ async fn replace(tx: &mut Tx, dead_letter_ids: &[String], days: &mut DailyCounts
     }
     let ids: Vec<&str> = dead_letter_ids.iter().map(String::as_str).collect();
     let closed = replayed::close(tx, &ids, CloseReason::Replaced(CLOSE_REASON)).await?;
-    let occurrences: Vec<String> = closed.iter().map(|dead_letter| dead_letter.occurrence.clone()).collect();
-    let sql = "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) \
-               AND COALESCE(state = 'rejected', FALSE) RETURNING bookdate";
-    for row in tx.read(sql, &[json_ids(occurrences.iter().map(String::as_str)).into()]).await? {
-        days.entry(row.text(0)).or_default().0 -= 1;
+    let occurrences: Vec<&str> = closed.iter().map(|dead_letter| dead_letter.occurrence.as_str()).collect();
+    for bookdate in crate::foreign::ledger::delete_rejected_arrivals(tx, &occurrences).await? {
+        days.entry(bookdate).or_default().0 -= 1;
     }
     let entry = |dead_letter: ClosedDeadLetter| Entry {
         kind: Kind::Replayed,

@@ -19,8 +19,10 @@ use super::{
     Error, FileSource, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking, blocking_on_file, database_error, reader,
     state::{FilePosition, FileStage},
 };
-use crate::Batch;
-use db::{Arg, Slices};
+use crate::{
+    Batch,
+    repository::loads::{self, KeySet},
+};
 use errors::{Code, Fault};
 use formats::sidecar::unless_gone;
 use model::clock;
@@ -105,16 +107,9 @@ impl FileSource {
     /// Returns whether a known key is missing from the file. If none is, the load deletes nothing and need not wait.
     async fn lacks_known_keys(&mut self, state: &FilePosition) -> Result<bool, Error> {
         let Some(load) = self.load_of_file(state) else { return Ok(false) };
-        let sql = "SELECT MAX(id), COUNT(CASE WHEN load_id <> $3 THEN 1 END) \
-                   FROM (SELECT id, load_id FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
-        let args: [Arg; 3] = [self.history.system.as_str().into(), load.keys.into(), load.full.unwrap_or_default().into()];
-        let mut slices = Slices::new(&self.history.store, sql, &args);
-        while let Some(row) = slices.read().await.map_err(|error| database_error(&error))? {
-            if row.int(1) > 0 {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        let keys = KeySet { system: self.history.system.as_str(), name: &load.keys };
+        let found = loads::has_key_outside(&self.history.store, keys, load.full.as_deref().unwrap_or_default()).await;
+        found.map_err(|error| database_error(&error))
     }
 
     /// Waits until the file is complete, and checks that it still has the content that was read.

@@ -19,7 +19,10 @@ use super::{
     sftp::SftpFetcher,
     state::{FilePosition, FileStage},
 };
-use crate::{Batch, Source};
+use crate::{
+    Batch, Source,
+    repository::history::{SystemFileRead, file_reads, system_file_reads},
+};
 use entry::{ArchivedFile, ReadTimes, list_folder};
 use errors::Fault;
 use files::permissions;
@@ -93,9 +96,8 @@ impl FileRereader {
     /// Lists all archived and quarantined files, unordered, together with their read times from the database.
     async fn list_stored_files(&mut self) -> Result<(Vec<ArchivedFile>, ReadTimes), Error> {
         let history = &self.files.history;
-        let sql = "SELECT file, digest, at FROM file_seen WHERE system = $1 AND object = $2 ORDER BY at";
-        let rows = history.store.read(sql, &[history.system.as_str().into(), history.object.as_str().into()]).await;
-        let read_times = ReadTimes::from_rows(&rows.map_err(|error| database_error(&error))?);
+        let reads = file_reads(&history.store, history.source()).await;
+        let read_times = ReadTimes::new(&reads.map_err(|error| database_error(&error))?);
         let (inbox, globs) = (self.inbox.clone(), self.files.folder.globs().to_vec());
         blocking(&self.inbox, STEP_TIMEOUT, move || {
             let mut entries = Vec::new();
@@ -138,11 +140,10 @@ impl FileRereader {
 
     async fn latest_excluded_read(&mut self, entries: &[ArchivedFile]) -> Result<i64, Error> {
         let history = &self.files.history;
-        let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
-        let rows = history.store.read(sql, &[history.system.as_str().into()]).await.map_err(|error| database_error(&error))?;
+        let reads = system_file_reads(&history.store, history.system.as_str()).await.map_err(|error| database_error(&error))?;
         let listed: HashSet<String> = entries.iter().map(ArchivedFile::original_name).collect();
-        let is_read = |row: &&db::Row| row.str(0) == history.object && listed.contains(row.str(1));
-        Ok(rows.iter().filter(|row| !is_read(row)).map(|row| row.int(2)).max().unwrap_or_default())
+        let is_reread = |read: &SystemFileRead| read.object == history.object && listed.contains(&read.file);
+        Ok(reads.iter().filter(|read| !is_reread(read)).map(|read| read.at).max().unwrap_or_default())
     }
 
     /// Reads a batch from the open file, or else from the next file.

@@ -1,6 +1,7 @@
 //! Records workbook sheets that no object reads, so that a county's new second sheet does not go unnoticed.
 
 use super::{Error, FileSource, STEP_TIMEOUT, database_error, name::series_key};
+use crate::repository::history::{SourceObject, delete_unread_sheets, save_unread_sheets};
 use crypto::{fast_hex::hexed, sha::sha256};
 use formats::{glob, xlsx::preview};
 use model::clock;
@@ -35,18 +36,12 @@ impl FileSource {
         self.attempt = later;
         let Some(unread) = unread? else { return Ok(()) };
         let (store, system, now) = (&self.history.store, self.history.system.as_str(), clock::millis());
-        let sql =
-            "DELETE FROM source_columns WHERE system = $1 AND (object = $2 OR substr(object, 1, length($3)) = $3 AND at < $4)";
-        let args = [system.into(), record_key.as_str().into(), prefix.into(), (now - RETENTION_MS).into()];
-        store.write(sql, &args).await.map_err(|error| database_error(&error))?;
+        let series = SourceObject { system, object: &record_key };
+        delete_unread_sheets(store, series, &prefix, now - RETENTION_MS).await.map_err(|error| database_error(&error))?;
         if unread.is_empty() {
             return Ok(());
         }
-        let numbers: Vec<String> = unread.iter().map(ToString::to_string).collect();
-        let args = [system.into(), record_key.into(), serde_json::json!(numbers).to_string().into(), now.into()];
-        let sql = "INSERT INTO source_columns (system, object, columns, at) VALUES ($1, $2, $3, $4) \
-                   ON CONFLICT (system, object) DO UPDATE SET columns = excluded.columns, at = excluded.at";
-        store.write(sql, &args).await.map(drop).map_err(|error| database_error(&error))
+        save_unread_sheets(store, series, &unread, now).await.map_err(|error| database_error(&error))
     }
 
     /// Returns the numbers of the sheets that none of the `objects` reads. The result is only advisory, so the check is

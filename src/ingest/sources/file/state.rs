@@ -1,22 +1,24 @@
 //! The persistent state of a file source: the content of its [`Position`], and the history of read files in `file_seen`.
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::{
     folder::{FileStamp, SizeAndMtime},
     name,
 };
-use crate::{Position, load::LoadConfig};
-use db::{Arg, Error, Store};
+pub use crate::repository::history::FileRecord;
+use crate::{
+    Position,
+    load::LoadConfig,
+    repository::history::{self, FinishedFile, SourceObject},
+};
+use db::{Error, Store};
 use errors::Fault;
-use model::{clock, event::System};
+use model::event::System;
 
 /// Number of an object's latest files that duplicate detection considers.
 const HISTORY_DEPTH: i64 = 4096;
-/// The `file_seen` columns from which a [`FileRecord`] is built.
-const COLUMNS: &str = "file, digest, at, records, turns, repeated";
 
 /// The processing stage of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -122,25 +124,6 @@ pub fn content_of(digest: &str) -> &str {
     digest.split_once('/').map_or(digest, |(_, content)| content)
 }
 
-/// A row of `file_seen`: the last read of one file content.
-pub struct FileRecord {
-    pub file: String,
-    pub digest: String,
-    /// When the read finished, in Unix milliseconds.
-    pub at: i64,
-    pub records: i64,
-    pub repeats: u32,
-    /// The name under which the content last arrived unchanged, or empty.
-    pub repeated: String,
-}
-
-impl FileRecord {
-    fn decode(row: &db::Row) -> Self {
-        let repeats = u32::try_from(row.int(4)).unwrap_or(u32::MAX);
-        Self { file: row.text(0), digest: row.text(1), at: row.int(2), records: row.int(3), repeats, repeated: row.text(5) }
-    }
-}
-
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]
 fn is_zero(number: &u32) -> bool {
     *number == 0
@@ -168,9 +151,8 @@ impl FileHistory {
     /// Returns the identity of a file, which is normally its content digest. If names are significant and the content first
     /// arrived under another date or division, a hash of the content and those numbers is prefixed.
     pub async fn digest(&self, file: &str, content: &str) -> Result<String, Error> {
-        let sql = "SELECT file FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
-        let first = if self.name_counts { self.store.read(sql, &self.key(content)).await? } else { Vec::new() };
-        Ok(match first.first().and_then(|first| name::distinguishing_numbers(file, first.str(0))) {
+        let first = if self.name_counts { history::file_name_of(&self.store, self.source(), content).await? } else { None };
+        Ok(match first.and_then(|first| name::distinguishing_numbers(file, &first)) {
             Some(numbers) => format!("{}/{content}", hex::encode(Sha256::digest(format!("{content} {numbers}")))),
             None => content.to_owned(),
         })
@@ -182,8 +164,7 @@ impl FileHistory {
     }
 
     pub async fn find_record(&self, digest: &str) -> Result<Option<FileRecord>, Error> {
-        let sql = format!("SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3");
-        Ok(self.store.read(&sql, &self.key(digest)).await?.first().map(FileRecord::decode))
+        history::find_file(&self.store, self.source(), digest).await
     }
 
     /// Returns the latest files of one of the system's objects, newest first.
@@ -193,37 +174,25 @@ impl FileHistory {
 
     /// Like [`Self::latest`], with at most `limit` files.
     pub async fn recent(&self, object: &str, limit: i64) -> Result<Vec<FileRecord>, Error> {
-        // The last condition matches that of the partial index.
-        let sql = format!(
-            "SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND length(file) > 0 ORDER BY at DESC LIMIT $3"
-        );
-        let rows = self.store.read(&sql, &[self.system.as_str().into(), object.into(), limit.into()]).await?;
-        Ok(rows.iter().map(FileRecord::decode).collect())
+        history::recent_files(&self.store, SourceObject { system: self.system.as_str(), object }, limit).await
     }
 
     /// Returns the digest of the last file read under this name.
     pub async fn last_of_name(&self, file: &str) -> Result<Option<String>, Error> {
-        // The subqueries hide the values from the planner. For an object without statistics, PostgreSQL expects one file and
-        // would scan all of them.
-        let sql = "SELECT digest FROM file_seen WHERE system = (SELECT $1) AND object = (SELECT $2) AND file = $3 \
-                   ORDER BY at DESC, turns DESC LIMIT 1";
-        Ok(self.store.read(sql, &self.key(file)).await?.first().map(|row| row.text(0)))
+        history::last_digest_of(&self.store, self.source(), file).await
     }
 
     /// Records fully read files, which must have distinct digests. Each gets a later timestamp than the last file of its
     /// name, even if the clock was set back.
     pub async fn add(&self, states: &[FilePosition]) -> Result<(), Error> {
-        let sql = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats, turns) \
-                   SELECT $2, $3, value ->> 'digest', value ->> 'file', CAST(value ->> 'records' AS BIGINT), \
-                      (SELECT CASE WHEN MAX(s.at) >= $4 THEN MAX(s.at) + 1 ELSE $4 END FROM file_seen s \
-                       WHERE s.system = $2 AND s.object = $3 AND s.file = value ->> 'file'), 0, \
-                      CAST(value ->> 'turn' AS BIGINT) FROM {rows} WHERE true \
-                   ON CONFLICT (system, object, digest) DO UPDATE SET file = excluded.file, at = excluded.at, turns = excluded.turns \
-                   WHERE excluded.turns > file_seen.turns";
-        let row = |state: &FilePosition| json!({ "digest": state.digest, "file": state.file, "records": state.records, "turn": state.turn });
-        let rows = Value::Array(states.iter().map(row).collect());
-        let args = [(&rows).into(), self.system.as_str().into(), self.object.as_str().into(), clock::millis().into()];
-        self.store.write(sql, &args).await.map(drop)
+        let files = states.iter().map(|state| FinishedFile {
+            digest: &state.digest,
+            file: &state.file,
+            records: state.records,
+            repeats: state.turn,
+        });
+        let files: Vec<FinishedFile<'_>> = files.collect();
+        history::insert_files(&self.store, self.source(), &files).await
     }
 
     /// Records under a synthetic digest that a file disappeared before its end.
@@ -238,17 +207,15 @@ impl FileHistory {
     }
 
     pub async fn count_duplicate(&self, digest: &str) -> Result<(), Error> {
-        let sql = "UPDATE file_seen SET repeats = repeats + 1 WHERE system = $1 AND object = $2 AND digest = $3";
-        self.store.write(sql, &self.key(digest)).await.map(drop)
+        history::count_duplicate_file(&self.store, self.source(), digest).await
     }
 
     pub async fn set_repeated_name(&self, digest: &str, file: &str) -> Result<(), Error> {
-        let sql = "UPDATE file_seen SET repeated = $4 WHERE system = $1 AND object = $2 AND digest = $3";
-        let [system, object, digest] = self.key(digest);
-        self.store.write(sql, &[system, object, digest, file.into()]).await.map(drop)
+        history::set_repeated_name(&self.store, self.source(), digest, file).await
     }
 
-    fn key(&self, digest: &str) -> [Arg; 3] {
-        [self.system.as_str().into(), self.object.as_str().into(), digest.into()]
+    /// Returns the object whose history this is.
+    pub fn source(&self) -> SourceObject<'_> {
+        SourceObject { system: self.system.as_str(), object: &self.object }
     }
 }

@@ -22,10 +22,10 @@ use super::{
     BODY_INTERRUPTED, Intake, IntakeError, NO_ID, NOT_ACCEPTED, Problem, PushSource, REUSED_ID, UNKNOWN,
     body::{BodyError, read_limited},
     endpoint::PushEndpoint,
-    idempotency,
     rejection_log::SenderAuth,
     signature,
 };
+use crate::repository::history::{self, SourceObject};
 use errors::{Fault, Faults};
 use files::json::{self, Limits};
 
@@ -116,7 +116,9 @@ impl PushSource {
                 .await?;
         let delivery = hex::encode(&hash[..16]);
         if let Some(stored_digest) =
-            idempotency::stored_digest(&self.store, &self.system, object, &delivery).await.map_err(unavailable)?
+            history::push_digest(&self.store, SourceObject { system: self.system.as_str(), object }, &delivery)
+                .await
+                .map_err(unavailable)?
         {
             if stored_digest == digest {
                 return Ok(true);
@@ -142,7 +144,9 @@ impl PushSource {
         // The rows are durable. If this write fails, the sender retries and the rows are deduplicated by origin. A body that
         // was only dead-lettered is not recorded, so that it can be sent again after an adapter fix.
         if is_read {
-            idempotency::add(&self.store, &self.system, object, &delivery, &digest).await.map_err(unavailable)?;
+            history::insert_push(&self.store, SourceObject { system: self.system.as_str(), object }, &delivery, &digest)
+                .await
+                .map_err(unavailable)?;
         }
         tracing::debug!(system = %self.system, object, rows, "accepted a delivery");
         Ok(false)

@@ -24,7 +24,6 @@ use model::event::System;
 pub mod body;
 mod endpoint;
 mod handler;
-mod idempotency;
 mod rejection_log;
 mod signature;
 

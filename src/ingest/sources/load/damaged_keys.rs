@@ -6,8 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{batch_keys::BatchKeys, key_store::KeyStore};
-use db::{Arg, Error, Rows, Tx};
+use crate::repository::loads::{self, KeySet};
+use db::{Error, Tx};
 
 /// A row whose key may be damaged.
 pub(super) struct Suspect {
@@ -34,40 +34,32 @@ pub(super) fn is_rounded(text: &str) -> bool {
     is_notation && exponent.parse::<usize>().is_ok_and(|digits| digits > fraction.len())
 }
 
-impl KeyStore<'_> {
-    /// Counts the suspect keys of a batch that hold the load `full`. Call it before the keys of the batch are stored.
-    pub(super) async fn count_damaged(&self, tx: &mut Tx, batch_keys: &BatchKeys, full: &str) -> Result<usize, Error> {
-        // A row that is rejected for another column, and whose key looks like those of valid rows, is a new row.
-        let looks_valid = |suspect: &&Suspect| suspect.shape.as_ref().is_some_and(|shape| batch_keys.shapes.contains(shape));
-        let suspects: Vec<&Suspect> = batch_keys.suspects.iter().filter(|suspect| !looks_valid(suspect)).collect();
-        if suspects.is_empty() {
-            return Ok(0);
-        }
-        let (system, keys) = (self.system.as_str(), self.load.keys.as_str());
-        let candidates: Rows = suspects.iter().flat_map(|suspect| &suspect.candidates).collect();
-        let mut known = BTreeSet::new();
-        if !candidates.is_empty() {
-            let sql =
-                "SELECT row_id FROM load_key WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows})";
-            known.extend(tx.read(sql, &[candidates.into(), system.into(), keys.into()]).await?.iter().map(|row| row.text(0)));
-        }
-        let mut unmatched = BTreeMap::<&str, i64>::new();
-        for suspect in suspects.iter().filter(|suspect| !suspect.candidates.iter().any(|id| known.contains(id))) {
-            *unmatched.entry(&suspect.id).or_default() += 1;
-        }
-        if unmatched.is_empty() {
-            return Ok(0);
-        }
-        let sql = "INSERT INTO load_unmatched (system, keys, row_id, load_id, found, accepted) \
-             SELECT $2, $3, value ->> 0, $4, CAST(value ->> 1 AS BIGINT), 0 FROM {rows} WHERE true \
-             ON CONFLICT (system, keys, row_id) DO UPDATE SET load_id = excluded.load_id, \
-             found = excluded.found + CASE WHEN load_unmatched.load_id = excluded.load_id THEN load_unmatched.found ELSE 0 END, \
-             accepted = CASE WHEN load_unmatched.load_id IN (SELECT id FROM full_load WHERE system = $2 AND keys = $3 AND state = 'done') \
-             THEN load_unmatched.found ELSE load_unmatched.accepted END \
-             RETURNING found, accepted";
-        let args = [Arg::rows(unmatched), system.into(), keys.into(), full.into()];
-        Ok(tx.read(sql, &args).await?.iter().filter(|row| row.int(0) > row.int(1)).count())
+/// Counts the suspect keys of a batch that hold the load `full`. `valid_shapes` are the shapes of the batch's other keys. Call it
+/// before the keys of the batch are stored.
+pub(super) async fn count_damaged(
+    tx: &mut Tx,
+    keys: KeySet<'_>,
+    suspects: &[Suspect],
+    valid_shapes: &BTreeSet<String>,
+    full: &str,
+) -> Result<usize, Error> {
+    // A row that is rejected for another column, and whose key looks like those of valid rows, is a new row.
+    let looks_valid = |suspect: &&Suspect| suspect.shape.as_ref().is_some_and(|shape| valid_shapes.contains(shape));
+    let suspects: Vec<&Suspect> = suspects.iter().filter(|suspect| !looks_valid(suspect)).collect();
+    if suspects.is_empty() {
+        return Ok(0);
     }
+    let candidates: Vec<&str> = suspects.iter().flat_map(|suspect| &suspect.candidates).map(String::as_str).collect();
+    let known = if candidates.is_empty() { BTreeSet::new() } else { loads::known_rows(tx, keys, &candidates).await? };
+    let mut unmatched = BTreeMap::<&str, i64>::new();
+    for suspect in suspects.iter().filter(|suspect| !suspect.candidates.iter().any(|id| known.contains(id))) {
+        *unmatched.entry(&suspect.id).or_default() += 1;
+    }
+    if unmatched.is_empty() {
+        return Ok(0);
+    }
+    let counts = loads::add_unmatched(tx, keys, unmatched, full).await?;
+    Ok(counts.iter().filter(|count| count.found > count.accepted).count())
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@
 
 use serde::Deserialize;
 
+use crate::repository::loads::LoadState;
 use errors::{Code, Fault};
 use formats::{
     glob,
@@ -193,6 +194,13 @@ pub struct Load {
     pub is_scan: bool,
     /// Whether the source may have more rows than it returned, because paging was interrupted or the pages kept changing.
     pub has_gaps: bool,
+}
+
+impl Load {
+    /// Returns the state of the load after this batch.
+    fn state(&self) -> LoadState {
+        if self.ended { LoadState::Ended } else { LoadState::Reading }
+    }
 }
 
 /// The data needed to detect that a file arrived after a later one.

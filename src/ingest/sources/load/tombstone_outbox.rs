@@ -5,7 +5,8 @@
 
 use serde_json::{Map, Value};
 
-use db::{Arg, Error, Rows, Store, Tx};
+use crate::repository::loads::{self, KeySet, OutboxEntry};
+use db::{Error, Store, Tx};
 use mapping::{Row, data::empty_metadata};
 use model::event::Event;
 use settings::keys::Keys;
@@ -26,36 +27,26 @@ pub fn row(object: &str, load: &str, file: &str, id: &str) -> Row {
 }
 
 /// Stores deletions with the ids of their keys, in the transaction that removes those keys.
-pub async fn insert_tombstones(
-    tx: &mut Tx,
-    secrets: &Keys,
-    (system, keys): (&str, &str),
-    deletions: &[(&str, &Event)],
-) -> Result<(), Error> {
-    let rows: Rows =
-        deletions.iter().map(|(id, event)| (&event.occurrence, id, event.sequence, secrets.seal(&event.to_bytes()))).collect();
-    let sql = "INSERT INTO load_gone (occurrence, system, keys, id, sequence, sealed) \
-               SELECT value ->> 0, $2, $3, value ->> 1, CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
-               ON CONFLICT DO NOTHING";
-    tx.execute(sql, &[rows.into(), system.into(), keys.into()]).await.map(drop)
+pub async fn insert_tombstones(tx: &mut Tx, secrets: &Keys, keys: KeySet<'_>, deletions: &[(&str, &Event)]) -> Result<(), Error> {
+    let entries = deletions.iter().map(|(key_id, event)| OutboxEntry {
+        occurrence: &event.occurrence,
+        key_id,
+        sequence: event.sequence,
+        event: secrets.seal(&event.to_bytes()),
+    });
+    let entries: Vec<OutboxEntry<'_>> = entries.collect();
+    loads::insert_outbox_entries(tx, keys, &entries).await
 }
 
 /// Removes the deletions that a router has counted, and those whose key has returned, because sending them late would undo that.
 /// A key from a reread older file has not returned. For a replayed deletion, only its dead letter shows that it was counted.
 pub async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
-    let select_obsolete = "SELECT g.occurrence FROM load_gone g WHERE g.system = $1 AND g.occurrence > $2 \
-                AND (EXISTS (SELECT 1 FROM arrival a WHERE a.occurrence = g.occurrence AND a.state <> 'early') \
-                OR EXISTS (SELECT 1 FROM dead d WHERE d.occurrence = g.occurrence \
-                AND COALESCE(d.stage = 'route' AND d.state = 'replayed', FALSE)) \
-                OR EXISTS (SELECT 1 FROM load_key k WHERE k.system = g.system AND k.keys = g.keys AND k.id = g.id \
-                AND (k.load_id <> '' OR k.sequence >= g.sequence))) ORDER BY g.occurrence LIMIT $3";
     let mut after = String::new();
     loop {
-        let rows = store.read(select_obsolete, &[system.into(), after.as_str().into(), BATCH.into()]).await?;
-        let Some(last) = rows.last() else { return Ok(()) };
-        after = last.text(0);
-        let occurrences = Arg::rows(rows.iter().map(|row| row.str(0)));
-        store.write("DELETE FROM load_gone WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[occurrences]).await?;
+        let occurrences = loads::obsolete_outbox_entries(store, system, &after, BATCH).await?;
+        let Some(last) = occurrences.last() else { return Ok(()) };
+        after.clone_from(last);
+        loads::delete_outbox_entries(store, &occurrences).await?;
     }
 }
 
@@ -67,10 +58,9 @@ pub async fn pending_tombstones(
     system: &str,
     after: &str,
 ) -> Result<Vec<(String, Option<Event>)>, Error> {
-    let sql = "SELECT occurrence, sealed FROM load_gone WHERE system = $1 AND occurrence > $2 ORDER BY occurrence LIMIT $3";
-    let rows = store.read(sql, &[system.into(), after.into(), BATCH.into()]).await?;
+    let stored = loads::outbox_entries(store, system, after, BATCH).await?;
     let open = |sealed: &str| secrets.open(sealed).and_then(|plain| serde_json::from_slice::<Event>(&plain).ok());
-    Ok(rows.iter().map(|row| (row.text(0), open(row.str(1)))).collect())
+    Ok(stored.into_iter().map(|deletion| (deletion.occurrence, open(&deletion.event))).collect())
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@ use std::time::{Duration, Instant};
 use tokio::task::futures::TaskLocalFuture;
 
 use super::LoginRejection;
-use db::{Arg, Store};
+use crate::repository::history::{self, RejectedLogin};
+use db::Store;
 use model::{china::keyed_hash::KeyedHash, clock};
 use settings::keys::Keys;
 use telemetry::log::redact_numbers;
@@ -54,19 +55,16 @@ pub(super) fn reset_hint() -> String {
 /// Requests for other systems must not count. A job that makes one before each start would get this account locked.
 pub(super) async fn load_rejection(name: &str) -> Option<Box<LoginRejection>> {
     let rejections = CURRENT_STORE.try_with(RejectionStore::clone).ok()?;
-    let sql = "SELECT fault, earlier, at, wait_ms, COALESCE((SELECT turn_at FROM control WHERE kind = 'adapter' AND name = $2), 0) \
-               FROM login_refused WHERE account = $1";
-    let args: [Arg; 2] = [rejections.hash.hex(name).into(), rejections.system.as_str().into()];
-    let rows = rejections.store.read(sql, &args).await;
-    let rows = rows.inspect_err(|error| tracing::debug!(%error, "cannot load earlier login rejections")).ok()?;
-    let row = rows.first()?;
-    let (at, wait, requested_at, now) = (row.int(2), row.int(3), row.int(4), clock::millis());
+    let stored = history::rejected_login(&rejections.store, &rejections.hash.hex(name), &rejections.system).await;
+    let (login, requested_at) =
+        stored.inspect_err(|error| tracing::debug!(%error, "cannot load earlier login rejections")).ok()??;
+    let (at, wait, now) = (login.at, login.wait_ms, clock::millis());
     // If the clock was set back, skip the backoff. Otherwise each start would wait in full, and no poll request would be
     // newer than the rejection.
     let remaining = if requested_at >= at || now < at { 0 } else { at + wait - now };
     Some(Box::new(LoginRejection {
-        fault: serde_json::from_str(row.str(0)).ok()?,
-        earlier_rejections: usize::try_from(row.int(1)).unwrap_or_default(),
+        fault: serde_json::from_str(&login.fault).ok()?,
+        earlier_rejections: usize::try_from(login.earlier_rejections).unwrap_or_default(),
         at: Instant::now(),
         wait: Duration::from_millis(u64::try_from(remaining).unwrap_or_default()),
     }))
@@ -77,16 +75,13 @@ pub(super) async fn save_rejection(name: &str, rejection: &LoginRejection) {
     let Ok(rejections) = CURRENT_STORE.try_with(RejectionStore::clone) else { return };
     let mut fault = rejection.fault.clone();
     fault.message = redact_numbers(&fault.message);
-    let sql = "INSERT INTO login_refused (account, fault, earlier, at, wait_ms) VALUES ($1, $2, $3, $4, $5) ON CONFLICT (account) \
-               DO UPDATE SET fault = excluded.fault, earlier = excluded.earlier, at = excluded.at, wait_ms = excluded.wait_ms";
-    let args: [Arg; 5] = [
-        rejections.hash.hex(name).into(),
-        serde_json::to_string(&fault).unwrap_or_default().into(),
-        i64::try_from(rejection.earlier_rejections).unwrap_or_default().into(),
-        clock::millis().into(),
-        i64::try_from(rejection.wait.as_millis()).unwrap_or_default().into(),
-    ];
-    if let Err(error) = rejections.store.write(sql, &args).await {
+    let login = RejectedLogin {
+        fault: serde_json::to_string(&fault).unwrap_or_default(),
+        earlier_rejections: i64::try_from(rejection.earlier_rejections).unwrap_or_default(),
+        at: clock::millis(),
+        wait_ms: i64::try_from(rejection.wait.as_millis()).unwrap_or_default(),
+    };
+    if let Err(error) = history::save_rejected_login(&rejections.store, &rejections.hash.hex(name), login).await {
         tracing::warn!(system = %rejections.system, %error, "cannot store a login rejection, so a restart will retry the login at once");
     }
 }
@@ -94,8 +89,7 @@ pub(super) async fn save_rejection(name: &str, rejection: &LoginRejection) {
 /// Deletes the stored rejection after a successful login.
 pub(super) async fn clear_rejection(name: &str) {
     let Ok(rejections) = CURRENT_STORE.try_with(RejectionStore::clone) else { return };
-    let args: [Arg; 1] = [rejections.hash.hex(name).into()];
-    if let Err(error) = rejections.store.write("DELETE FROM login_refused WHERE account = $1", &args).await {
+    if let Err(error) = history::delete_rejected_login(&rejections.store, &rejections.hash.hex(name)).await {
         tracing::debug!(%error, "cannot delete the stored login rejection, it will be cleared after the next start");
     }
 }

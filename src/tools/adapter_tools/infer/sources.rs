@@ -13,7 +13,10 @@ use crate::{
 use adapter::spec::{AdapterSpec, ObjectSpec, SourceKind};
 use db::Store;
 use errors::Fault;
-use sources::file::sheets::SHEETS;
+use sources::{
+    file::sheets::SHEETS,
+    repository::history::{SourceColumns, source_columns},
+};
 
 /// The columns of one object that an adapter knows about.
 #[derive(Debug, Clone)]
@@ -61,11 +64,8 @@ pub async fn source_drift(
     adapters: &[Arc<AdapterSpec>],
     known: &BTreeMap<String, BTreeMap<String, KnownColumns>>,
 ) -> Result<BTreeMap<String, Vec<(String, Drift)>>, Fault> {
-    let sql = "SELECT system, object, columns FROM source_columns ORDER BY system, object";
     let mut drifts: BTreeMap<String, Vec<(String, Drift)>> = BTreeMap::new();
-    for row in store.read(sql, &[]).await.map_err(|error| error.fault())? {
-        let (system, object) = (row.text(0), row.text(1));
-        let seen: Vec<String> = serde_json::from_str(&row.text(2)).unwrap_or_default();
+    for SourceColumns { system, object, columns: seen } in source_columns(store).await.map_err(|error| error.fault())? {
         if let Some((object, _)) = object.rsplit_once(SHEETS) {
             // Report each sheet once, however many workbooks contain it.
             let reported = drifts.entry(system).or_default();

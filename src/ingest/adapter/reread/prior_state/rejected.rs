@@ -2,8 +2,7 @@
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use db::{Arg, Error, Pages, Store};
-use dead_letters::json_ids;
+use db::{Error, Store};
 use model::event::{Event, Occurrence};
 use settings::keys::Keys;
 
@@ -36,22 +35,19 @@ impl Rejected {
         partitions: &FxHashSet<String>,
         objects: &FxHashSet<&str>,
     ) -> Result<Self, Error> {
-        let sql = "SELECT id, bookdate, body, place FROM dead WHERE partition_key IN (SELECT value ->> 0 FROM {rows}) \
-                   AND stage = 'route' AND state = 'rejected' AND (place, id) > ($2, $3) ORDER BY place, id LIMIT $4";
-        let args = [Arg::from(json_ids(partitions.iter().map(String::as_str)))];
-        let mut pages = Pages::new(store, sql, &args, vec![(3, Arg::Int(i64::MIN)), (0, Arg::from(""))], PAGE_SIZE);
+        let partitions: Vec<&str> = partitions.iter().map(String::as_str).collect();
         let mut rejected = Self::default();
-        while let Some(rows) = pages.read().await? {
-            for row in rows {
-                let Ok(event) = serde_json::from_slice::<Event>(&db::sealed::open(keys, row.str(2))?) else { continue };
-                let object = event.object_id();
-                if objects.contains(object.as_str()) {
-                    let (sequence, occurrence) = (event.sequence, event.occurrence);
-                    let record = RejectedRecord { id: Some(row.text(0)), bookdate: row.text(1), sequence, occurrence };
-                    rejected.0.entry(object).or_default().push(record);
-                }
+        crate::foreign::dead_letters::visit_router_rejections(store, &partitions, PAGE_SIZE, |dead_letter| {
+            let Ok(event) = serde_json::from_slice::<Event>(&db::sealed::open(keys, dead_letter.body)?) else { return Ok(()) };
+            let object = event.object_id();
+            if objects.contains(object.as_str()) {
+                let (id, bookdate) = (Some(dead_letter.id.to_owned()), dead_letter.bookdate.to_owned());
+                let record = RejectedRecord { id, bookdate, sequence: event.sequence, occurrence: event.occurrence };
+                rejected.0.entry(object).or_default().push(record);
             }
-        }
+            Ok(())
+        })
+        .await?;
         Ok(rejected)
     }
 
@@ -87,7 +83,7 @@ mod tests {
                    FROM {rows}";
         for (event, order_keys) in [(&other, 0..PAGE_SIZE), (&june, PAGE_SIZE..PAGE_SIZE + 1)] {
             let (order_key, body) = (order_keys.start, keys.seal(&serde_json::to_vec(event).unwrap()));
-            let ids = Arg::rows(order_keys.map(|order_key| format!("d{order_key}")));
+            let ids = db::Arg::rows(order_keys.map(|order_key| format!("d{order_key}")));
             store.write(sql, &[ids, june.partitionkey.as_str().into(), body.into(), order_key.into()]).await.unwrap();
         }
         june.occurrence = Occurrence::derive(&june.id, "again");

@@ -7,7 +7,6 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{PriorState, RecordLookup, latest_event_ids};
 use db::{Error, Store};
-use dead_letters::json_ids;
 use ledger::{Kind, line};
 use model::event::{EventId, Occurrence};
 
@@ -41,10 +40,8 @@ impl PriorState {
         if ties.is_empty() {
             return Ok(());
         }
-        let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-        let ids = json_ids(ties.iter().flat_map(|tie| &tie.row_occurrences).map(Occurrence::as_str));
-        let rows = store.read(sql, &[ids.into()]).await?;
-        let arrived: FxHashSet<String> = rows.iter().map(|row| row.text(0)).collect();
+        let occurrences: Vec<&str> = ties.iter().flat_map(|tie| &tie.row_occurrences).map(Occurrence::as_str).collect();
+        let arrived: FxHashSet<String> = crate::foreign::ledger::with_arrival(store, &occurrences).await?.into_iter().collect();
         let mut objects = FxHashMap::default();
         for tie in ties {
             if !tie.row_occurrences.iter().any(|one| arrived.contains(one.as_str())) {

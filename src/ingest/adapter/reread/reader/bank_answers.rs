@@ -3,7 +3,7 @@
 use rustc_hash::FxHashSet;
 
 use crate::reread::{classified::Item, prior_state::PriorState};
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 
 /// Gives answers that are already the latest version the sequence that the router assigned. Returns the objects whose only
 /// version is their payment line.
@@ -19,7 +19,5 @@ pub(super) async fn awaiting_answer(store: &Store, items: &mut [Item], prior: &P
     if early.is_empty() {
         return Ok(FxHashSet::default());
     }
-    let sql = "SELECT f.object_id FROM {rows} CROSS JOIN fence f WHERE f.object_id = value ->> 0 AND f.state LIKE 'SENT %' \
-               AND NOT EXISTS (SELECT 1 FROM object_past p WHERE p.object_id = f.object_id AND p.sequence < f.sequence)";
-    Ok(store.read(sql, &[Arg::rows(early)]).await?.iter().map(|row| row.text(0)).collect())
+    Ok(crate::foreign::versions::payments_awaiting_answer(store, &early).await?.into_iter().collect())
 }

@@ -27,6 +27,7 @@ use crate::{
 use sources::{
     load::{key_store, tombstone_outbox},
     parse_time_millis,
+    repository::loads::deletion_scans,
 };
 
 /// A latest version that looks like a full load's deletion, and is newer than a row of its object.
@@ -65,20 +66,19 @@ impl LoadDeletions {
         if all.is_empty() {
             return Ok(Self::default());
         }
-        let sql = "SELECT id, occurred_at FROM full_load WHERE system = $1 AND sequence = $2 AND vanished > 0";
-        let loads = store.read(sql, &[system.as_str().into(), i64::MAX.into()]).await?;
+        let loads = deletion_scans(store, system.as_str()).await?;
         if loads.is_empty() {
             return Ok(Self::default());
         }
-        let load_times: FxHashSet<i64> = loads.iter().filter_map(|load| parse_time_millis(load.str(1))).collect();
+        let load_times: FxHashSet<i64> = loads.iter().filter_map(|load| parse_time_millis(&load.occurred_at)).collect();
         let future_dated: Vec<String> =
             all.iter().filter_map(|deletion| Some(deletion.future_dated.as_ref()?.0.as_str().to_owned())).collect();
         let entries = line::received(store, future_dated).await?;
         let received: FxHashSet<String> = entries.iter().filter_map(occurrence_of).collect();
         let is_from_load = |(event, key): &(EventId, String)| {
-            loads.iter().any(|load| {
-                received.contains(maker.occurrence(event, &tombstone_outbox::row("", load.str(0), "", key), 0).as_str())
-            })
+            loads
+                .iter()
+                .any(|load| received.contains(maker.occurrence(event, &tombstone_outbox::row("", &load.id, "", key), 0).as_str()))
         };
         let made = all.into_iter().filter(|deletion| {
             load_times.contains(&deletion.sequence) || deletion.future_dated.as_ref().is_some_and(is_from_load)

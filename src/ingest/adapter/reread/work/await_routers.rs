@@ -47,10 +47,8 @@ impl BatchProcessor {
 /// Whether records of a file read at `read_at` may still be waiting for a router. A time in the future comes from a wrong clock.
 async fn may_be_waiting(store: &Store, read_at: Option<i64>, now: i64) -> Result<bool, Error> {
     let Some(read_at) = read_at.filter(|at| *at <= now + REPORT_LAG_MS) else { return Ok(false) };
-    let sql = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 \
-               AND (at <= $2 OR messages > 0 AND COALESCE(oldest_at, 0) <= $3)";
-    let args = [now - REPORT_EXPIRY_MS, read_at + REPORT_LAG_MS, read_at + AGE_TOLERANCE_MS].map(Into::into);
-    Ok(!store.read(sql, &args).await?.is_empty())
+    crate::foreign::db::may_hold_old_records(store, now - REPORT_EXPIRY_MS, read_at + REPORT_LAG_MS, read_at + AGE_TOLERANCE_MS)
+        .await
 }
 
 #[cfg(test)]

@@ -2,26 +2,14 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
 use super::{BatchProcessor, to_i64};
+use crate::repository::rereads::{self, ObjectState, StepCounts};
 use crate::reread::{classified::ClassifiedBatch, classify::RereadAction, job::RereadJob};
 use db::{Error, Tx};
-use dead_letters::json_ids;
-use model::{clock, event::Event};
+use model::event::Event;
 
 /// Deferred versions published per transaction.
 const DEFERRED_BATCH: i64 = 512;
-
-/// The state of an object that is kept until the reread ends.
-#[derive(Default)]
-struct ObjectState {
-    sequence: i64,
-    /// Empty if this reread has published nothing for the object.
-    content_key: String,
-    index: usize,
-    deferred: String,
-}
 
 impl BatchProcessor {
     /// Stores the last published version of each object, and deferred versions that may turn out to be the latest.
@@ -51,26 +39,15 @@ impl BatchProcessor {
         if states.is_empty() {
             return Ok(());
         }
-        let row = |(object, state): (&str, ObjectState)| {
-            json!([object, state.sequence, state.content_key, state.index, state.deferred])
-        };
-        let rows = Value::Array(states.into_iter().map(row).collect()).to_string();
-        let sql = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt, read_at) \
-                   SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4, CAST($4 AS BIGINT) FROM {rows} WHERE true \
-                   ON CONFLICT (id, object_id) DO UPDATE SET place = excluded.place, doubt = excluded.doubt, \
-                   sequence = CASE WHEN excluded.said = '' THEN reread_word.sequence ELSE excluded.sequence END, \
-                   read_at = CASE WHEN excluded.said = '' AND reread_word.said <> '' THEN reread_word.read_at ELSE excluded.read_at END, \
-                   said = CASE WHEN excluded.said = '' THEN reread_word.said ELSE excluded.said END";
-        tx.execute(sql, &[rows.into(), job.id.as_str().into(), clock::millis().into(), read_at.into()]).await.map(drop)
+        rereads::save_versions(tx, &job.id, states.into_iter().collect(), read_at).await
     }
 
     /// At the end of a reread, publishes the deferred versions that no later one followed. Returns `true` while more remain.
     pub async fn publish_deferred(&mut self, job: &RereadJob) -> Result<bool, Error> {
-        let sql = "SELECT object_id, doubt FROM reread_word WHERE id = $1 AND doubt <> '' ORDER BY place, object_id LIMIT $2";
-        let rows = self.reader.store.read(sql, &[job.id.as_str().into(), DEFERRED_BATCH.into()]).await?;
+        let deferred = rereads::deferred_versions(&self.reader.store, &job.id, DEFERRED_BATCH).await?;
         let mut events: Vec<Event> = Vec::new();
-        for row in &rows {
-            events.extend(serde_json::from_slice(&db::sealed::open(&self.reader.keys, row.str(1))?).ok());
+        for version in &deferred {
+            events.extend(serde_json::from_slice(&db::sealed::open(&self.reader.keys, &version.event)?).ok());
         }
         if !self.ingestor.publish(events.clone()).await? {
             return Ok(true);
@@ -78,12 +55,10 @@ impl BatchProcessor {
         let records: Vec<(&Event, i64)> = events.iter().zip(dead_letters::next_ordinal()..).collect();
         self.count_separately(&records).await?;
         let mut tx = self.reader.store.begin().await?;
-        let objects: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
-        let sql = "UPDATE reread_word SET doubt = '' WHERE id = $2 AND object_id IN (SELECT value ->> 0 FROM {rows})";
-        tx.execute(sql, &[json_ids(objects.iter().map(String::as_str)).into(), job.id.as_str().into()]).await?;
-        job.advance(&mut tx, &job.position, false, [0, to_i64(events.len()), 0, 0]).await?;
+        rereads::clear_deferred(&mut tx, &job.id, &deferred).await?;
+        job.advance(&mut tx, &job.position, false, StepCounts { sent: to_i64(events.len()), ..StepCounts::default() }).await?;
         tx.commit().await?;
-        if to_i64(rows.len()) == DEFERRED_BATCH {
+        if to_i64(deferred.len()) == DEFERRED_BATCH {
             return Ok(true);
         }
         Ok(job.deletions && !self.republish_deletions(job).await?)

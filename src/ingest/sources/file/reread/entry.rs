@@ -9,7 +9,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::file::{DONE, grown_after_archive::original_name};
+use crate::{
+    file::{DONE, grown_after_archive::original_name},
+    repository::history::FileRead,
+};
 use files::{durable, permissions};
 use formats::{
     glob::matches,
@@ -47,13 +50,13 @@ pub(super) struct ReadTimes {
 }
 
 impl ReadTimes {
-    /// Builds the index from database rows of name, digest and time, oldest first.
-    pub fn from_rows(rows: &[db::Row]) -> Self {
-        let mut read = Self::default();
-        for row in rows {
-            read.add_file(row.str(0), row.str(1), row.int(2));
+    /// Builds the index from an object's reads, oldest first.
+    pub fn new(reads: &[FileRead]) -> Self {
+        let mut times = Self::default();
+        for read in reads {
+            times.add_file(&read.file, &read.digest, read.at);
         }
-        read
+        times
     }
 
     fn add_file(&mut self, name: &str, digest: &str, at: i64) {

@@ -10,10 +10,10 @@ use super::{FirstSighting, RemoteStat, SFTP_REFUSED, SFTP_UNREACHABLE, SftpConne
 use crate::{
     Error,
     file::{complete::UploadOutcome, database_error, disk_error, truncated::looks_truncated},
+    repository::history::{FetchedFile, insert_fetched_file},
 };
 use errors::Fault;
 use files::{durable, permissions};
-use model::clock;
 
 /// Maximum number of files queued for another removal attempt. It bounds memory if the server never allows removal.
 const MAX_PENDING_REMOVALS: usize = 50_000;
@@ -172,16 +172,8 @@ impl SftpFetcher {
     }
 
     async fn record_fetched(&self, name: &str, stat: RemoteStat, digest: &str) -> Result<(), Error> {
-        let sql = "INSERT INTO sftp_seen (system, file, size, modified, digest, at) VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT DO NOTHING";
-        let args = [
-            self.system.as_str().into(),
-            name.into(),
-            i64::try_from(stat.size).unwrap_or(i64::MAX).into(),
-            i64::from(stat.modified).into(),
-            digest.into(),
-            clock::millis().into(),
-        ];
-        self.store.write(sql, &args).await.map(drop).map_err(|error| database_error(&error))
+        let file = FetchedFile { name: name.to_owned(), size: stat.size, modified: stat.modified };
+        insert_fetched_file(&self.store, self.system.as_str(), &file, digest).await.map_err(|error| database_error(&error))
     }
 }
 

@@ -14,7 +14,7 @@ use tokio::{sync::Mutex, time::Instant};
 use tokio_util::sync::CancellationToken;
 
 use super::folder;
-use crate::{Error, load::LoadConfig};
+use crate::{Error, load::LoadConfig, repository::history::fetched_files};
 use db::Store;
 use errors::Code;
 use model::event::System;
@@ -218,17 +218,11 @@ impl SftpFetcher {
 
     /// Loads the name, size and mtime of earlier fetches of these names.
     async fn previously_fetched(&self, names: &[String]) -> Result<BTreeSet<(String, RemoteStat)>, Error> {
-        let sql = "SELECT file, size, modified FROM sftp_seen WHERE system = $2 AND file IN (SELECT value ->> 0 FROM {rows})";
         let mut seen = BTreeSet::new();
         for names in names.chunks(LOOKUP_CHUNK) {
-            let names: Vec<_> = names.iter().map(|name| serde_json::json!([name])).collect();
-            let args = [serde_json::Value::Array(names).to_string().into(), self.system.as_str().into()];
-            for row in self.store.read(sql, &args).await.map_err(|error| super::database_error(&error))? {
-                let stat = RemoteStat {
-                    size: u64::try_from(row.int(1)).unwrap_or_default(),
-                    modified: u32::try_from(row.int(2)).unwrap_or_default(),
-                };
-                seen.insert((row.text(0), stat));
+            let files = fetched_files(&self.store, self.system.as_str(), names).await;
+            for file in files.map_err(|error| super::database_error(&error))? {
+                seen.insert((file.name, RemoteStat { size: file.size, modified: file.modified }));
             }
         }
         Ok(seen)

@@ -1,0 +1,4 @@
+//! All SQL that adapters run on the hub's database.
+
+pub mod polling;
+pub mod rereads;

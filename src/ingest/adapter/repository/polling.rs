@@ -1,0 +1,130 @@
+//! The state of each polled source: its positions (`position`), its last poll (`source_turn`) and its audits (`audit`).
+
+use serde_json::{Value, json};
+
+use db::{Arg, Error, Row, Store, Tx};
+use model::clock;
+use sources::Position;
+
+/// Loads the position of an object's normal polling.
+pub async fn load_position(store: &Store, system: &str, object: &str) -> Result<Position, Error> {
+    let sql = "SELECT position FROM position WHERE system = $1 AND object = $2";
+    let rows = store.read(sql, &[system.into(), object.into()]).await?;
+    Ok(rows.first().and_then(|row| serde_json::from_str(row.str(0)).ok()).unwrap_or_default())
+}
+
+/// Stores an object's position. Returns `false`, and changes nothing, if the stored position is not `previous`.
+pub(crate) async fn swap_position(
+    tx: &mut Tx,
+    system: &str,
+    object: &str,
+    previous: &Position,
+    next: &Position,
+) -> Result<bool, Error> {
+    let sql = "INSERT INTO position (system, object, position, updated_at) VALUES ($1, $2, $3, $4) \
+               ON CONFLICT (system, object) DO UPDATE SET position = excluded.position, updated_at = excluded.updated_at \
+               WHERE position.position = $5";
+    let args = [system.into(), object.into(), (&next.0).into(), clock::millis().into(), (&previous.0).into()];
+    Ok(tx.execute(sql, &args).await? != 0)
+}
+
+/// Stores the result of a poll. `reason` is empty after a success.
+pub(crate) async fn save_poll_status(store: &Store, system: &str, reason: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO source_turn (system, at, since, reason) VALUES ($1, $2, $2, $3) ON CONFLICT (system) DO UPDATE SET \
+                   since = CASE WHEN (source_turn.reason = '') = (excluded.reason = '') THEN source_turn.since ELSE excluded.since END, \
+                   at = excluded.at, reason = excluded.reason";
+    store.write(sql, &[system.into(), clock::millis().into(), reason.into()]).await.map(drop)
+}
+
+/// Marks systems as failing without a poll, so `at` is unchanged. A previously healthy source counts as failing since its last poll.
+pub(crate) async fn mark_failing(store: &Store, systems: &[String], reason: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO source_turn (system, at, since, reason) SELECT value ->> 0, 0, CAST($3 AS BIGINT), $2 FROM {rows} \
+                       WHERE true ON CONFLICT (system) DO UPDATE SET reason = excluded.reason, \
+                       since = CASE WHEN source_turn.reason = '' THEN source_turn.at ELSE source_turn.since END";
+    store.write(sql, &[Arg::rows(systems), reason.into(), clock::millis().into()]).await.map(drop)
+}
+
+/// Deletes the status of those `systems` that are failing for this reason.
+pub(crate) async fn clear_failure(store: &Store, systems: &[String], reason: &str) -> Result<(), Error> {
+    let sql = "DELETE FROM source_turn WHERE reason = $2 AND system IN (SELECT value ->> 0 FROM {rows})";
+    store.write(sql, &[Arg::rows(systems), reason.into()]).await.map(drop)
+}
+
+/// How the last poll of a system ended.
+pub struct PollResult {
+    pub system: String,
+    /// Why it failed, or empty after a success.
+    pub reason: String,
+}
+
+/// Returns the result of each system's last poll.
+pub async fn poll_results(store: &Store) -> Result<Vec<PollResult>, Error> {
+    let rows = store.read("SELECT system, reason FROM source_turn", &[]).await?;
+    Ok(rows.iter().map(|row| PollResult { system: row.text(0), reason: row.text(1) }).collect())
+}
+
+/// Returns whether a system was polled before `since`, and no deletion scan has been requested from then on.
+pub(crate) async fn lacks_deletion_scan(store: &Store, system: &str, since: i64) -> Result<bool, Error> {
+    let sql = "SELECT 1 FROM source_turn WHERE system = $1 AND at > 0 AND since < $2 \
+               AND NOT EXISTS (SELECT 1 FROM reread WHERE system = $1 AND listing = 1 AND asked_at >= $2)";
+    Ok(!store.read(sql, &[system.into(), since.into()]).await?.is_empty())
+}
+
+/// The latest audit result of one object.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct AuditResult {
+    pub system: String,
+    pub object: String,
+    pub at: i64,
+    pub seen: i64,
+    pub missing: i64,
+    pub reason: String,
+}
+
+/// Returns the latest audit results of all sources.
+///
+/// # Errors
+/// The database failed.
+pub async fn audit_results(store: &Store) -> Result<Vec<AuditResult>, Error> {
+    let rows = store.read("SELECT system, object, at, seen, missing, reason FROM audit ORDER BY system, object", &[]).await?;
+    let to_result = |row: &Row| AuditResult {
+        system: row.text(0),
+        object: row.text(1),
+        at: row.int(2),
+        seen: row.int(3),
+        missing: row.int(4),
+        reason: row.text(5),
+    };
+    Ok(rows.iter().map(to_result).collect())
+}
+
+/// What an audit found in one object. A failed audit has an empty object name.
+pub(crate) struct AuditFinding<'a> {
+    pub object: &'a str,
+    pub seen: u64,
+    pub missing: u64,
+    pub reason: String,
+}
+
+/// Replaces the audit results of some of a system's objects.
+pub(crate) async fn save_audit(store: &Store, system: &str, findings: &[AuditFinding<'_>]) -> Result<(), Error> {
+    let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) \
+               SELECT $2, value ->> 0, $3, CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
+               ON CONFLICT (system, object) DO UPDATE SET at = excluded.at, seen = excluded.seen, missing = excluded.missing, reason = excluded.reason";
+    let rows: Value = findings.iter().map(|found| json!([found.object, found.seen, found.missing, found.reason])).collect();
+    store.write(sql, &[(&rows).into(), system.into(), clock::millis().into()]).await.map(drop)
+}
+
+/// Sets the reason in an object's audit result, and keeps its counts.
+pub(crate) async fn set_audit_reason(store: &Store, system: &str, object: &str, reason: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) VALUES ($1, $2, $3, 0, 0, $4) \
+               ON CONFLICT (system, object) DO UPDATE SET reason = excluded.reason";
+    store.write(sql, &[system.into(), object.into(), clock::millis().into(), reason.into()]).await.map(drop)
+}
+
+/// Deletes a system's audit results, except those of `objects`.
+pub(crate) async fn retain_audits(store: &Store, system: &str, objects: &[&str]) -> Result<(), Error> {
+    let sql = "DELETE FROM audit WHERE system = $2 AND object NOT IN (SELECT value ->> 0 FROM {rows})";
+    let rows: Value = objects.iter().map(|object| json!([object])).collect();
+    store.write(sql, &[(&rows).into(), system.into()]).await.map(drop)
+}

@@ -1,0 +1,355 @@
+//! Reread jobs (`reread`), the versions that they have published or deferred (`reread_word`), and the queries that compare a
+//! batch with what the routers have stored.
+
+use rustc_hash::FxHashSet;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use db::{Error, Row, Store, Tx};
+use model::clock;
+use versions::latest::WITHOUT_BODY;
+
+/// The reread of one object.
+#[derive(Debug, Clone, Serialize)]
+pub struct RereadJob {
+    pub id: String,
+    pub system: String,
+    pub object: String,
+    pub since: String,
+    pub file: String,
+    pub deliver: bool,
+    pub deletions: bool,
+    /// open, done, stopped
+    pub state: String,
+    /// Rows read, records published, dead letters resolved and rows rejected.
+    pub seen: i64,
+    pub sent: i64,
+    pub mended: i64,
+    pub refused: i64,
+    /// Why the job is not making progress.
+    pub reason: String,
+    pub asked_at: i64,
+    pub at: i64,
+    #[serde(skip)]
+    pub(crate) position: Value,
+}
+
+const COLUMNS: &str =
+    "id, system, object, since, file, deliver, state, seen, sent, mended, refused, reason, asked_at, at, position, listing";
+
+fn job_from_row(row: &Row) -> RereadJob {
+    RereadJob {
+        id: row.text(0),
+        system: row.text(1),
+        object: row.text(2),
+        since: row.text(3),
+        file: row.text(4),
+        deliver: row.int(5) != 0,
+        state: row.text(6),
+        seen: row.int(7),
+        sent: row.int(8),
+        mended: row.int(9),
+        refused: row.int(10),
+        reason: row.text(11),
+        asked_at: row.int(12),
+        at: row.int(13),
+        position: serde_json::from_str(&row.text(14)).unwrap_or_default(),
+        deletions: row.int(15) != 0,
+    }
+}
+
+/// Lists the reread jobs of one system, or of all systems, newest first.
+///
+/// # Errors
+/// The database failed.
+pub async fn list(store: &Store, system: Option<&str>, limit: i64) -> Result<Vec<RereadJob>, Error> {
+    let sql = format!("SELECT {COLUMNS} FROM reread WHERE $1 = '' OR system = $1 ORDER BY asked_at DESC, id, turn LIMIT $2");
+    let rows = store.read(&sql, &[system.unwrap_or_default().into(), limit.into()]).await?;
+    Ok(rows.iter().map(job_from_row).collect())
+}
+
+/// Returns the system's next job to start or resume.
+pub(crate) async fn next(store: &Store, system: &str) -> Result<Option<RereadJob>, Error> {
+    let sql = format!("SELECT {COLUMNS} FROM reread WHERE system = $1 AND state = 'open' ORDER BY asked_at, id, turn LIMIT 1");
+    Ok(store.read(&sql, &[system.into()]).await?.first().map(job_from_row))
+}
+
+/// Restarts a running plain reread of a whole object. A new request would be deduplicated against it, and it may already be past
+/// the rows in question.
+pub(crate) async fn rewind(store: &Store, system: &str, object: &str) -> Result<(), Error> {
+    let sql = "UPDATE reread SET position = 'null' WHERE system = $1 AND object = $2 AND state = 'open' AND since = '' \
+               AND deliver = 0 AND listing = 0";
+    store.write(sql, &[system.into(), object.into()]).await.map(drop)
+}
+
+/// An object whose reread skipped some input.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IncompleteReread {
+    pub system: String,
+    pub object: String,
+}
+
+/// Returns the objects whose reread stopped for a reason with this prefix, unless a later reread covered at least the same
+/// scope and completed.
+pub(crate) async fn incomplete(store: &Store, reason_prefix: &str) -> Result<Vec<IncompleteReread>, Error> {
+    let sql = "SELECT DISTINCT system, object FROM reread earlier WHERE state = 'stopped' AND reason LIKE $1 AND NOT EXISTS \
+               (SELECT 1 FROM reread later WHERE later.state = 'done' AND later.system = earlier.system AND later.object = earlier.object \
+               AND later.at > earlier.at AND later.since IN ('', earlier.since) AND later.file IN ('', earlier.file))";
+    let rows = store.read(sql, &[format!("{reason_prefix}%").into()]).await?;
+    Ok(rows.iter().map(|row| IncompleteReread { system: row.text(0), object: row.text(1) }).collect())
+}
+
+/// Returns whether any job of a reread is open.
+pub(crate) async fn is_open(store: &Store, id: &str) -> Result<bool, Error> {
+    Ok(!store.read("SELECT 1 FROM reread WHERE id = $1 AND state = 'open' LIMIT 1", &[id.into()]).await?.is_empty())
+}
+
+/// Returns whether other objects of the same reread are still open.
+pub(crate) async fn has_open_siblings(store: &Store, job: &RereadJob) -> Result<bool, Error> {
+    let sql = "SELECT 1 FROM reread WHERE id = $1 AND object <> $2 AND state = 'open' LIMIT 1";
+    Ok(!store.read(sql, &[job.id.as_str().into(), job.object.as_str().into()]).await?.is_empty())
+}
+
+/// A requested reread.
+pub(crate) struct NewReread<'a> {
+    pub id: &'a str,
+    pub system: &'a str,
+    /// In reading order.
+    pub objects: &'a [String],
+    pub since: &'a str,
+    pub file: &'a str,
+    pub deliver: bool,
+    pub deletions: bool,
+    /// Whether only a reread with the same id is a duplicate. Otherwise an open job with the same options is one too.
+    pub is_deduplicated_by_id: bool,
+    pub asked_at: i64,
+}
+
+/// Inserts one job per object, except for duplicates. Returns whether it inserted any.
+pub(crate) async fn insert_jobs(tx: &mut Tx, reread: &NewReread<'_>) -> Result<bool, Error> {
+    let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, refused, reason, asked_at, at) \
+               SELECT $2, $3, value ->> 0, CAST(value ->> 1 AS BIGINT), $4, $5, $6, $8, 'open', 'null', 0, 0, 0, 0, '', $7, $7 FROM {rows} \
+               WHERE NOT EXISTS (SELECT 1 FROM reread WHERE id = $2 OR ($9 = 0 AND system = $3 AND object = value ->> 0 AND since = $4 \
+               AND file = $5 AND deliver = $6 AND listing = $8 AND state = 'open')) ON CONFLICT DO NOTHING";
+    let rows: Value = reread.objects.iter().enumerate().map(|(ordinal, object)| json!([object, ordinal])).collect();
+    let args = [
+        (&rows).into(),
+        reread.id.into(),
+        reread.system.into(),
+        reread.since.into(),
+        reread.file.into(),
+        i64::from(reread.deliver).into(),
+        reread.asked_at.into(),
+        i64::from(reread.deletions).into(),
+        i64::from(reread.is_deduplicated_by_id).into(),
+    ];
+    Ok(tx.execute(sql, &args).await? != 0)
+}
+
+/// Stops a system's open jobs and returns their number.
+pub(crate) async fn stop_jobs(tx: &mut Tx, system: &str) -> Result<u64, Error> {
+    let sql = "UPDATE reread SET state = 'stopped', at = $2 WHERE system = $1 AND state = 'open'";
+    tx.execute(sql, &[system.into(), clock::millis().into()]).await
+}
+
+/// The counts of a step: rows read, records published, dead letters resolved and rows rejected.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct StepCounts {
+    pub seen: i64,
+    pub sent: i64,
+    pub resolved: i64,
+    pub rejected: i64,
+}
+
+/// Advances a job's position and adds to its counts. Returns `false` if it is no longer open at the position in `job`.
+pub(crate) async fn advance(
+    tx: &mut Tx,
+    job: &RereadJob,
+    position: &Value,
+    is_done: bool,
+    counts: StepCounts,
+) -> Result<bool, Error> {
+    let sql = "UPDATE reread SET position = $3, state = $4, seen = seen + $5, sent = sent + $6, mended = mended + $7, refused = refused + $8, \
+                   reason = '', at = $9 WHERE id = $1 AND object = $2 AND state = 'open' AND position = $10";
+    let args = [
+        job.id.as_str().into(),
+        job.object.as_str().into(),
+        position.into(),
+        if is_done { "done" } else { "open" }.into(),
+        counts.seen.into(),
+        counts.sent.into(),
+        counts.resolved.into(),
+        counts.rejected.into(),
+        clock::millis().into(),
+        (&job.position).into(),
+    ];
+    Ok(tx.execute(sql, &args).await? != 0)
+}
+
+/// Marks a job as stopped for this reason, whatever its state.
+pub(crate) async fn mark_incomplete(tx: &mut Tx, job: &RereadJob, reason: &str) -> Result<(), Error> {
+    let sql = "UPDATE reread SET reason = $3, state = 'stopped' WHERE id = $1 AND object = $2";
+    tx.execute(sql, &[job.id.as_str().into(), job.object.as_str().into(), reason.into()]).await.map(drop)
+}
+
+/// Stores why an open job is not making progress. `is_fatal` also stops it.
+pub(crate) async fn save_failure(store: &Store, job: &RereadJob, reason: &str, is_fatal: bool) -> Result<(), Error> {
+    let sql = "UPDATE reread SET reason = $3, state = $4, at = $5 WHERE id = $1 AND object = $2 AND state = 'open'";
+    let state = if is_fatal { "stopped" } else { "open" };
+    let args = [job.id.as_str().into(), job.object.as_str().into(), reason.into(), state.into(), clock::millis().into()];
+    store.write(sql, &args).await.map(drop)
+}
+
+/// The state of an object that is kept until its reread ends.
+#[derive(Default)]
+pub(crate) struct ObjectState {
+    pub sequence: i64,
+    /// Empty if this reread has published nothing for the object.
+    pub content_key: String,
+    /// The index of the record in its batch.
+    pub index: usize,
+    /// The encrypted event of a deferred version, or empty.
+    pub deferred: String,
+}
+
+/// Stores the states of distinct objects. An empty content key keeps the published version that is already stored.
+pub(crate) async fn save_versions(tx: &mut Tx, id: &str, states: Vec<(&str, ObjectState)>, read_at: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt, read_at) \
+                   SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4, CAST($4 AS BIGINT) FROM {rows} WHERE true \
+                   ON CONFLICT (id, object_id) DO UPDATE SET place = excluded.place, doubt = excluded.doubt, \
+                   sequence = CASE WHEN excluded.said = '' THEN reread_word.sequence ELSE excluded.sequence END, \
+                   read_at = CASE WHEN excluded.said = '' AND reread_word.said <> '' THEN reread_word.read_at ELSE excluded.read_at END, \
+                   said = CASE WHEN excluded.said = '' THEN reread_word.said ELSE excluded.said END";
+    let rows: Value = states
+        .into_iter()
+        .map(|(object, state)| json!([object, state.sequence, state.content_key, state.index, state.deferred]))
+        .collect();
+    tx.execute(sql, &[(&rows).into(), id.into(), clock::millis().into(), read_at.into()]).await.map(drop)
+}
+
+/// A version that waits for the end of its reread.
+pub(crate) struct DeferredVersion {
+    pub object: String,
+    /// The encrypted event.
+    pub event: String,
+}
+
+/// Returns the first deferred versions of a reread, in reading order.
+pub(crate) async fn deferred_versions(store: &Store, id: &str, limit: i64) -> Result<Vec<DeferredVersion>, Error> {
+    let sql = "SELECT object_id, doubt FROM reread_word WHERE id = $1 AND doubt <> '' ORDER BY place, object_id LIMIT $2";
+    let rows = store.read(sql, &[id.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| DeferredVersion { object: row.text(0), event: row.text(1) }).collect())
+}
+
+/// Drops these deferred versions of a reread.
+pub(crate) async fn clear_deferred(tx: &mut Tx, id: &str, versions: &[DeferredVersion]) -> Result<(), Error> {
+    let sql = "UPDATE reread_word SET doubt = '' WHERE id = $2 AND object_id IN (SELECT value ->> 0 FROM {rows})";
+    let rows: Value = versions.iter().map(|version| json!([version.object])).collect();
+    tx.execute(sql, &[(&rows).into(), id.into()]).await.map(drop)
+}
+
+/// Drops the deferred versions of objects for which the reread has published nothing.
+pub(crate) async fn clear_deferred_of_unpublished(tx: &mut Tx, id: &str) -> Result<(), Error> {
+    let sql = "UPDATE reread_word SET doubt = '' WHERE id = $1 AND doubt <> '' AND said = ''";
+    tx.execute(sql, &[id.into()]).await.map(drop)
+}
+
+/// Deletes one chunk of a reread's stored versions, unless one of its jobs is still open.
+const DELETE_VERSIONS_CHUNK: &str = "DELETE FROM reread_word WHERE id = $1 \
+     AND NOT EXISTS (SELECT 1 FROM reread WHERE id = $1 AND state = 'open') \
+     AND object_id IN (SELECT object_id FROM reread_word WHERE id = $1 ORDER BY object_id LIMIT 1000)";
+
+/// Deletes one chunk of a reread's stored versions and returns its size. Deletes nothing while one of its jobs is open.
+pub(crate) async fn delete_versions_chunk(store: &Store, id: &str) -> Result<u64, Error> {
+    store.write(DELETE_VERSIONS_CHUNK, &[id.into()]).await
+}
+
+/// Like [`delete_versions_chunk`], in a transaction.
+pub(crate) async fn delete_versions_chunk_in(tx: &mut Tx, id: &str) -> Result<u64, Error> {
+    tx.execute(DELETE_VERSIONS_CHUNK, &[id.into()]).await
+}
+
+/// Returns the id of the next reread that has stored versions.
+pub(crate) async fn next_with_versions(store: &Store, after: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT id FROM reread_word WHERE id > $1 ORDER BY id LIMIT 1";
+    Ok(store.read(sql, &[after.into()]).await?.first().map(|row| row.text(0)))
+}
+
+/// The ids under which a record may have left a trace.
+pub(crate) struct RecordIds<'a> {
+    /// Its occurrence at the original read.
+    pub first_occurrence: &'a str,
+    pub occurrence: &'a str,
+    pub object: &'a str,
+    pub partition: &'a str,
+}
+
+/// One piece of stored state that concerns a record.
+pub(crate) enum RecordTrace {
+    /// A router has counted this occurrence.
+    Arrived { occurrence: String },
+    /// A lane has counted this occurrence, but no router has.
+    Early { occurrence: String, bookdate: String },
+    /// The routers' latest version of an object.
+    Routed { object: String, content_key: String, sequence: i64, area: i64, is_hash_only: bool },
+    /// The last version of an object that this reread has published, and whether it has deferred another.
+    Reread { object: String, content_key: String, sequence: i64, read_at: i64, has_deferred: bool },
+    /// A partition with records that the router has rejected.
+    Rejected { partition: String },
+}
+
+/// Returns the stored state of these records for the reread `id`, in one round trip.
+pub(crate) async fn record_traces(store: &Store, id: &str, records: &[RecordIds<'_>]) -> Result<Vec<RecordTrace>, Error> {
+    let ids: Value = records.iter().map(|ids| json!([ids.first_occurrence, ids.occurrence, ids.object, ids.partition])).collect();
+    let zero = "CAST(0 AS BIGINT)";
+    let sql = format!(
+        "SELECT CASE WHEN state = 'early' THEN state ELSE 'arrived' END, occurrence, bookdate, {zero}, {zero} FROM arrival \
+             WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
+             UNION ALL SELECT CASE WHEN {WITHOUT_BODY} THEN 'bare' ELSE 'word' END, object_id, said, sequence, county \
+             FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
+             UNION ALL SELECT CASE WHEN doubt = '' THEN 'own' ELSE 'doubted' END, object_id, said, sequence, read_at FROM reread_word \
+             WHERE id = $2 AND object_id IN (SELECT value ->> 2 FROM {{rows}}) \
+             UNION ALL SELECT DISTINCT 'rejected', partition_key, '', {zero}, {zero} FROM dead \
+             WHERE partition_key IN (SELECT value ->> 3 FROM {{rows}}) AND stage = 'route' AND state = 'rejected'"
+    );
+    Ok(store.read(&sql, &[(&ids).into(), id.into()]).await?.iter().map(record_trace).collect())
+}
+
+fn record_trace(row: &Row) -> RecordTrace {
+    let name = row.text(1);
+    match row.str(0) {
+        "arrived" => RecordTrace::Arrived { occurrence: name },
+        "early" => RecordTrace::Early { occurrence: name, bookdate: row.text(2) },
+        "rejected" => RecordTrace::Rejected { partition: name },
+        kind @ ("word" | "bare") => RecordTrace::Routed {
+            object: name,
+            content_key: row.text(2),
+            sequence: row.int(3),
+            area: row.int(4),
+            is_hash_only: kind == "bare",
+        },
+        kind => RecordTrace::Reread {
+            object: name,
+            content_key: row.text(2),
+            sequence: row.int(3),
+            read_at: row.int(4),
+            has_deferred: kind == "doubted",
+        },
+    }
+}
+
+/// A record or rejected row that has not arrived.
+pub(crate) struct MissingIds<'a> {
+    /// Its occurrence, or the id of its dead letter.
+    pub id: &'a str,
+    pub object: &'a str,
+}
+
+/// Returns the ids that still have no arrival, no version of their object and no dead letter.
+pub(crate) async fn still_missing(store: &Store, missing: &[MissingIds<'_>]) -> Result<FxHashSet<String>, Error> {
+    let sql = "SELECT value ->> 0 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM arrival WHERE occurrence = value ->> 0 \
+                   AND state <> 'early') AND NOT EXISTS (SELECT 1 FROM fence WHERE object_id = value ->> 1) \
+                   AND NOT EXISTS (SELECT 1 FROM dead WHERE id = value ->> 0)";
+    let rows: Value = missing.iter().map(|ids| json!([ids.id, ids.object])).collect();
+    Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.text(0)).collect())
+}
