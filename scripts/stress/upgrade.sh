@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A running hub of an earlier commit is upgraded role by role while records flow. Usage: upgrade.sh [COMMIT]
+# Stops a hub of an earlier commit with records in flight, migrates, and starts this version. Usage: upgrade.sh [COMMIT]
 # The earlier program is built once and stays, with its files, in a folder of the user's cache; CIVILHUB_OLD names one that is there.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."

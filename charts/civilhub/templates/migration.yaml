@@ -28,7 +28,7 @@ spec:
     {{- end }}
 ---
 {{- end }}
-# Before an upgrade: if the tables cannot be brought up to date, the upgrade ends here and the old pods go on.
+# Before an upgrade: if the tables cannot be brought up to date, the upgrade ends here and no new pod starts.
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -2,7 +2,8 @@
 //! on Kubernetes, a replicable role's new process is ready and takes the traffic before the old one stops. For the other roles
 //! the old process stops first.
 //!
-//! The suite replaces each role once, and `make stress NAME=rolling` ten times. `make stress NAME=upgrade` starts from an earlier version.
+//! The suite replaces each role once, and `make stress NAME=rolling` ten times. `make stress NAME=upgrade` first runs an earlier
+//! version, stops it with records in flight, and migrates.
 
 use std::{
     collections::BTreeSet,
@@ -159,6 +160,23 @@ fn add_mailbox(dir: &Path) {
     std::fs::write(dir.join("partners/box.toml"), file).unwrap();
 }
 
+/// Runs all roles of the earlier version in `folder` while `feed` supplies files, stops them, and migrates the database.
+async fn run_stop_and_migrate(hub: &HubFolder, folder: &Path, mut feed: impl FnMut()) {
+    let (old, mut processes) = (hub.with_program(folder.join("civilhub")), Vec::new());
+    for role in SIDE_BY_SIDE.into_iter().chain(ONE_BY_ONE) {
+        processes.push(Process::start(&old, role).await);
+    }
+    feed();
+    sleep(Duration::from_secs(5)).await;
+    feed();
+    // Stop the adapters last, so that records are left in the queues.
+    for process in processes {
+        process.stop(hub).await;
+    }
+    let migrated = hub.run(&["migrate"]).await;
+    assert!(migrated.status.success(), "{}", String::from_utf8_lossy(&migrated.stderr));
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn every_role_is_replaced_under_load() {
     let province = Province::write(persons()).await;
@@ -167,21 +185,15 @@ async fn every_role_is_replaced_under_load() {
     hub.set("BOX_TOKEN", TOKEN);
     add_mailbox(&province.dir().join("rolling"));
     let mut processes = Vec::new();
-    let before = earlier().map_or_else(|| hub.clone(), |folder| hub.with_program(folder.join("civilhub")));
-    for role in SIDE_BY_SIDE.into_iter().chain(ONE_BY_ONE) {
-        processes.push(Process::start(&before, role).await);
-    }
-    let partner = Partner::begin(&processes[0].address);
     let mut files = FileFeeder::new(&province);
     let portion = files.left() / (8 * rounds());
-    if earlier().is_some() {
-        files.step(&hub, portion);
-        let migrated = hub.run(&["migrate"]).await;
-        assert!(migrated.status.success(), "{}", String::from_utf8_lossy(&migrated.stderr));
-        // The old processes keep working after the migration.
-        files.step(&hub, portion);
-        sleep(Duration::from_secs(5)).await;
+    if let Some(folder) = earlier() {
+        Box::pin(run_stop_and_migrate(&hub, &folder, || files.step(&hub, portion))).await;
     }
+    for role in SIDE_BY_SIDE.into_iter().chain(ONE_BY_ONE) {
+        processes.push(Process::start(&hub, role).await);
+    }
+    let partner = Partner::begin(&processes[0].address);
     let roles = SIDE_BY_SIDE.into_iter().chain(ONE_BY_ONE);
     let replacements = (0..rounds()).flat_map(|_| roles.clone());
     for role in replacements {
