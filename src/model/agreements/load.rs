@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{Agreements, ValidationContext, file, keys::AgreementKeys, last_known_good::LastKnownGood, partner::Partner};
+use super::{Agreements, ValidationContext, file, keys::AgreementKeys, last_known_good::LastKnownGood, partner::Partner, safety};
 use errors::{Code, Fault};
 
 /// The folder of the partners or one of its files cannot be read.
@@ -44,16 +44,24 @@ impl Agreements {
     /// Loads the valid partner files, using the copies in `fallback` for invalid ones. Also returns the errors found.
     ///
     /// # Errors
-    /// The directory cannot be listed. This must not be treated as the end of all agreements.
+    /// The directory cannot be listed. This must not be treated as the end of all agreements. Or a partner has been served with
+    /// a file that is rejected as unsafe, so that a hub could neither keep that version nor omit the partner without losing its records.
     pub fn load_good(
         dir: &Path,
         keys: &AgreementKeys,
         context: &ValidationContext<'_>,
         fallback: Option<&LastKnownGood>,
     ) -> Result<(Self, Vec<Fault>), Fault> {
-        let previous =
+        let saved =
             |path: &Path| file::read(path, &file::without_unsupported_forms(&fallback?.text_of(path)?), keys, context).ok();
-        Self::load_after(dir, keys, context, fallback, &Self::default(), &previous)
+        let previous = |path: &Path| saved(path).filter(|partner| safety::errors(partner).is_empty());
+        let (agreements, faults) = Self::load_after(dir, keys, context, fallback, &Self::default(), &previous)?;
+        if !faults.is_empty() {
+            let is_omitted = |path: &&PathBuf| agreements.partners().iter().all(|partner| partner.file.0 != **path);
+            let omitted: Vec<Partner> = files(dir)?.iter().filter(is_omitted).filter_map(|path| saved(path)).collect();
+            ensure_none_was_unsafe(&omitted, agreements.partners())?;
+        }
+        Ok((agreements, faults))
     }
 
     /// Reloads the partner files of a running process. A partner whose file is invalid keeps its in-memory version, because
@@ -86,17 +94,24 @@ impl Agreements {
         let mut all: Vec<(Partner, Option<String>)> = Vec::new();
         let mut faults = Vec::new();
         for path in &files {
-            let parsed = read(path)
-                .map_err(|fault| vec![fault])
-                .and_then(|text| Ok((file::read(path, &text, keys, context)?, Some(text))));
+            let parsed = read(path).map_err(|fault| vec![fault]).and_then(|text| {
+                let partner = file::read(path, &text, keys, context)?;
+                let errors = safety::errors(&partner);
+                if errors.is_empty() { Ok((partner, Some(text))) } else { Err(errors) }
+            });
             all.extend(parsed.map_err(|found| faults.extend(found)).ok().or_else(|| Some((previous(path)?, None))));
         }
-        // Loop, because a partner that reverts to its previous provider code may collide again.
-        while let Some(index) = find_duplicate_code(&all, previous) {
-            let (partner, _) = all.remove(index);
-            faults.push(duplicate_code_error(&partner));
-            if let Some(former) = previous(&partner.file.0).filter(|former| code(former) != code(&partner)) {
-                all.insert(index, (former, None));
+        // Loop, because a partner that reverts to its previous provider code or token may collide again.
+        loop {
+            while let Some(index) = find_duplicate_code(&all, previous) {
+                let (partner, _) = all.remove(index);
+                faults.push(duplicate_code_error(&partner));
+                if let Some(former) = previous(&partner.file.0).filter(|former| code(former) != code(&partner)) {
+                    all.insert(index, (former, None));
+                }
+            }
+            if !reject_shared_token(&mut all, previous, &mut faults) {
+                break;
             }
         }
         if let Some(fallback) = fallback {
@@ -108,6 +123,42 @@ impl Agreements {
         let agreements = Self::new(all.into_iter().map(|(partner, _)| partner).collect(), keys);
         Ok((agreements.with_schemes(running.schemes().clone()), faults))
     }
+}
+
+/// Fails if the saved copy of an `omitted` partner is unsafe.
+fn ensure_none_was_unsafe(omitted: &[Partner], loaded: &[Partner]) -> Result<(), Fault> {
+    let error = omitted.iter().find_map(|partner| {
+        let sharing = omitted.iter().chain(loaded).find(|other| safety::share_token(partner, other));
+        safety::errors(partner).into_iter().next().or_else(|| Some(safety::shared_token_error(&partner.slug, &sharing?.slug)))
+    });
+    error.map_or(Ok(()), Err)
+}
+
+/// Resolves one pair of partners that share a mailbox token, and returns whether there was one.
+///
+/// If only one of them had the token before, the file of the other is rejected. Otherwise both are. A rejected file is replaced by
+/// its previous version, and partners whose previous versions collide are removed.
+fn reject_shared_token(all: &mut Vec<(Partner, Option<String>)>, previous: PreviousVersion<'_>, faults: &mut Vec<Fault>) -> bool {
+    let tokens: Vec<_> = all.iter().map(|(partner, _)| safety::token_hashes(partner)).collect();
+    let pair = (0..all.len()).find_map(|later| Some((later, (0..later).find(|at| !tokens[*at].is_disjoint(&tokens[later]))?)));
+    let Some((later, earlier)) = pair else { return false };
+    // Reject a file that introduces the token first, then any other file, and a previous version only as the last resort.
+    let rank = |at: usize, other: usize| {
+        let (partner, text) = &all[at];
+        (text.is_none(), previous(&partner.file.0).is_some_and(|former| safety::share_token(&former, &all[other].0)))
+    };
+    let candidates = [(later, earlier), (earlier, later)].map(|(at, other)| (at, rank(at, other), all[other].0.slug.clone()));
+    let lowest = candidates[0].1.min(candidates[1].1);
+    for (at, _, other) in candidates.into_iter().filter(|(_, rank, _)| *rank == lowest) {
+        // A previous version has no text, and the error of its file has already been reported.
+        if let (partner, Some(_)) = all.remove(at) {
+            faults.push(safety::shared_token_error(&partner.slug, &other));
+            if let Some(former) = previous(&partner.file.0) {
+                all.insert(at, (former, None));
+            }
+        }
+    }
+    true
 }
 
 /// Returns the partner's provider code, if it answers queries.

@@ -27,6 +27,7 @@ pub mod plan;
 pub mod pseudonym;
 pub mod reidentification;
 mod revalidate;
+mod safety;
 mod screen;
 pub mod subjects;
 #[cfg(test)]

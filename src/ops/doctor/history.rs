@@ -93,7 +93,7 @@ pub(super) fn lake(config: &Config) -> Check {
         }
         let busiest =
             query_database(&url, |store| async move { lake::busiest(&store, clock::millis() - clock::DAY_MS).await }).await;
-        busiest.map(|busiest| busiest.and_then(too_often).into_iter().collect())
+        busiest.map(|busiest| busiest.and_then(|(dataset, commits)| too_often(&dataset, commits)).into_iter().collect())
     })
 }
 
@@ -129,7 +129,7 @@ fn gap_finding(row: &BalanceRow) -> Finding {
     Finding::warn(Sources, GAP, message, hint)
 }
 
-fn too_often((dataset, commits): (String, i64)) -> Option<Finding> {
+fn too_often(dataset: &str, commits: i64) -> Option<Finding> {
     let message =
         format!("table `{dataset}` of the lake had {commits} commits within a day: {} files in a month", commits * 2 * 30);
     (commits >= MANY_COMMITS)

@@ -1,17 +1,13 @@
 //! Finds settings that have no effect because of another setting, where their author would be misled about where records go
-//! or how they are protected. These are warnings, because a hub can run with them. Settings that fail visibly or only tune
-//! performance are not reported.
+//! or how they are stored. These are warnings. The loader of partner files rejects those that would disclose records. Settings that
+//! fail visibly or only tune performance are not reported.
 
 use std::sync::Arc;
 
 use adapter::spec::AdapterSpec;
 use community::partners::{PLATFORM, WORK};
 use errors::{Code, Fault};
-use exchange::is_folder;
-use model::agreements::{
-    agreement::DisclosureMode,
-    partner::{Partner, QueryEndpoint, Transport},
-};
+use model::agreements::partner::{Partner, QueryEndpoint, Transport};
 use settings::{BusKind, Config, ignored_tls::parameters};
 use sources::secrets;
 
@@ -91,14 +87,7 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
     let query = partner.query.as_ref().filter(|query| !query.url.is_empty());
     let is_off_sftp = |endpoint: &QueryEndpoint| endpoint.sftp.is_some() && !endpoint.url.starts_with("sftp:");
     let files_are_off_sftp = matches!(&partner.transport, Transport::Files(files) if is_off_sftp(&files.folder));
-    let has_own = partner.agreements.iter().any(|agreement| agreement.own.is_some());
     let mut found = warnings_for_rules(&[
-        (
-            !partner.codes.is_empty() && !has_own && partner.may.is_empty(),
-            "`codes`",
-            "no agreement filters records by them",
-            "set `own` in its agreements to the field that contains the code",
-        ),
         (
             partner.persons_per_day.is_some() && !partner.may("settlement"),
             "`persons_per_day`",
@@ -106,26 +95,10 @@ fn of_partner(partner: &Partner) -> Vec<Fault> {
             "limit lookups with the agreement's `questions_per_day`",
         ),
         (query.is_some() && partner.answers.is_none(), "`[query]`", "no verification queries this partner", "add `[provider]`"),
-        (
-            query.is_some_and(|query| query.public_key.is_some() && !is_folder(query)),
-            "`public_key` of `[query]`",
-            "it applies only to files, and API responses are accepted without a signature",
-            "set `url` to a folder",
-        ),
         (query.is_some_and(is_off_sftp), "`host_key` of `[query]`", "`url` is not an SFTP folder", "use an `sftp://` URL"),
         (files_are_off_sftp, "`host_key` of `[transport]`", "files are written to a local folder", "use an `sftp://` URL"),
     ]);
     found.extend(unknown_permissions(&partner.may));
-    for agreement in
-        partner.agreements.iter().filter(|agreement| agreement.authorisation && agreement.when == DisclosureMode::Recorded)
-    {
-        let setting = format!("`authorisation` of agreement `{}`", agreement.id);
-        found.push(no_effect_warning(
-            &setting,
-            "its records are delivered whether or not the person has signed an authorisation",
-            "set `when` to `requested`, which ends its deliveries",
-        ));
-    }
     found
 }
 
@@ -189,20 +162,18 @@ mod tests {
         assert_eq!(settings(&ineffective_settings(&config, &[Arc::new(spec)], &[])), ["`currentSchema` in `url`"]);
     }
 
-    /// For example, `authorisation = true` does not restrict the deliveries of recorded events.
     #[test]
-    fn reports_partner_settings_that_protect_nothing() {
+    fn reports_partner_settings_without_effect() {
         let (dir, mailbox) = (tempfile::tempdir().unwrap(), "kind = 'mailbox'");
         let folder = |url: &str| format!("kind = 'file'\nurl = '{url}'\nkey_file = 'k'\nhost_key = 'h'");
         let (disk, server) = (folder("file:///out"), folder("sftp://u@a/out"));
-        let called = "[query]\nurl = 'https://a/q'\npublic_key = 'p'\nkey_file = 'k'\nhost_key = 'h'";
+        let called = "[query]\nurl = 'https://a/q'\nkey_file = 'k'\nhost_key = 'h'";
         for (top, transport, terms, expected) in [
-            ("", mailbox, "authorisation = true", vec!["`authorisation` of agreement `a`"]),
             ("", mailbox, "authorisation = true\nwhen = 'requested'", vec![]),
-            ("codes = ['1']\npersons_per_day = 5", mailbox, "", vec!["`codes`", "`persons_per_day`"]),
+            ("persons_per_day = 5", mailbox, "", vec!["`persons_per_day`"]),
             ("codes = ['1']\npersons_per_day = 5\nmay = ['settlement']", mailbox, "", vec![]),
             ("codes = ['1']", mailbox, "own = 'name'", vec![]),
-            (called, mailbox, "", vec!["`[query]`", "`public_key` of `[query]`", "`host_key` of `[query]`"]),
+            (called, mailbox, "", vec!["`[query]`", "`host_key` of `[query]`"]),
             ("", disk.as_str(), "", vec!["`host_key` of `[transport]`"]),
             ("", server.as_str(), "", vec![]),
         ] {

@@ -1,5 +1,5 @@
-//! Finds agreement fields whose masking form does not fit their type. These are warnings, because a hub can run with such a
-//! partner file.
+//! Finds agreement fields whose masking form does not fit their type. These are warnings, because nothing is
+//! disclosed or lost: the value is withheld, or the record becomes a dead letter.
 
 use super::withheld::dotted;
 use errors::{Code, Fault};

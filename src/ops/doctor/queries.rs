@@ -1,5 +1,5 @@
 //! Finds provider agreements under which no verification query is sent, or none can be answered. These are warnings, because
-//! a hub can run with them.
+//! nothing is disclosed, and rejecting the file would also end the partner's other agreements.
 
 use errors::{Code, Fault};
 use model::agreements::{
@@ -34,7 +34,7 @@ pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
 }
 
 /// For a partner that is not a provider, warns about agreements that filter on a provider code. Its own slug is allowed,
-/// because the released files of government offices use it, and they are not queried until they get a `[provider]` table.
+/// because the shipped files of government offices use it, and they are not queried until they get a `[provider]` table.
 fn non_provider_warnings(partner: &Partner) -> Vec<Fault> {
     let names_provider = |agreement: &&Agreement| {
         agreement.dataset == "asset-query"

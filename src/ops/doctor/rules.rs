@@ -14,11 +14,11 @@ pub(super) fn check(config: &Config) -> Check {
         let Ok(rules) = rule::load(&folder) else { return Ok(Vec::new()) };
         let orphaned =
             query_database(&url, move |store| async move { removed::orphaned_alert_counts(&store, &rules).await }).await;
-        orphaned.map(|orphaned| orphaned.into_iter().map(finding).collect())
+        orphaned.map(|orphaned| orphaned.into_iter().map(|(rule, open)| finding(&rule, open)).collect())
     })
 }
 
-fn finding((rule, open): (String, i64)) -> Finding {
+fn finding(rule: &str, open: i64) -> Finding {
     let message = format!("rule `{rule}` has {open} open alerts but no file, so they are not closed when their cause goes away");
     let hint = format!("restore its file, or close the alerts with `civilhub supervise retire {rule} --reason TEXT`");
     Finding::warn(Configuration, REMOVED, message, hint)

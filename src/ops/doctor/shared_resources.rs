@@ -1,27 +1,24 @@
 //! Finds resources that two partners or adapters share by mistake, as when a file was copied and a variable was not renamed.
-//! These are warnings, because a hub can run with them and a gateway may distribute one folder's files by name.
+//! These are warnings, because they may be intended: a gateway may distribute one folder's files by name. The loader of partner
+//! files rejects a shared mailbox token.
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use secrecy::ExposeSecret;
-
 use adapter::spec::AdapterSpec;
-use crypto::sha::sha256;
 use errors::{Code, Fault};
 use exchange::is_folder;
 use model::agreements::partner::{Partner, Transport};
 use settings::Config;
 use sources::secrets;
 
-/// Error code: two partners share a folder or token, two adapters remove each other's files, or a partner and an adapter
+/// Error code: two partners share a folder, two adapters remove each other's files, or a partner and an adapter
 /// write the same records.
 pub const SHARED: Code = Code::new(8268);
 
 /// Returns a warning for each partner or adapter that shares a resource with an earlier one. Values are never quoted, because
 /// they may be secrets.
 pub fn shared(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Vec<Fault> {
-    let mut found = of_partners(partners, "folder", folders);
-    found.extend(of_partners(partners, "mailbox token", tokens));
+    let mut found = of_partners(partners);
     found.extend(of_adapters(config, adapters));
     found.extend(partners.iter().filter_map(|partner| same_source_warning(partner, adapters)));
     found
@@ -41,14 +38,14 @@ fn same_source_warning(partner: &Partner, adapters: &[Arc<AdapterSpec>]) -> Opti
     )
 }
 
-fn of_partners(partners: &[Partner], resource: &str, values: fn(&Partner) -> Vec<String>) -> Vec<Fault> {
+fn of_partners(partners: &[Partner]) -> Vec<Fault> {
     let mut owners: BTreeMap<String, &str> = BTreeMap::new();
     let mut found = Vec::new();
     for partner in partners {
-        let (slug, used) = (partner.slug.as_str(), values(partner));
+        let (slug, used) = (partner.slug.as_str(), folders(partner));
         if let Some(other) = used.iter().find_map(|value| owners.get(value)) {
-            let message = format!("`{other}` and `{slug}` have the same {resource}: each can read what is meant for the other");
-            found.push(Fault::new(SHARED, message).in_file(format!("{slug}.toml")).hint(format!("give each its own {resource}")));
+            let message = format!("`{other}` and `{slug}` have the same folder: each can read what is meant for the other");
+            found.push(Fault::new(SHARED, message).in_file(format!("{slug}.toml")).hint("give each its own folder"));
         }
         owners.extend(used.into_iter().map(|value| (value, slug)));
     }
@@ -64,16 +61,6 @@ fn folders(partner: &Partner) -> Vec<String> {
         _ => None,
     };
     queries.into_iter().chain(deliveries).map(|folder| folder.url.trim_end_matches('/').to_owned()).collect()
-}
-
-/// Returns the SHA-256 hashes of a partner's mailbox tokens, since a partner file may give a token in hashed form.
-fn tokens(partner: &Partner) -> Vec<String> {
-    let Transport::Mailbox(mailbox) = &partner.transport else { return Vec::new() };
-    let hash = |token: &str| match token.strip_prefix("sha256:") {
-        Some(hash) => hash.to_ascii_lowercase(),
-        None => hex::encode(sha256(token.as_bytes())),
-    };
-    mailbox.tokens.iter().map(|token| hash(token.expose_secret())).collect()
 }
 
 /// The SFTP folder and file patterns that an adapter downloads.
@@ -132,24 +119,18 @@ mod tests {
     use super::*;
     use model::agreements::{Agreements, keys::AgreementKeys};
 
-    const TOKEN: &str = "a-token-that-is-long-enough";
-
-    /// A copied partner file may keep the original's folder or token variable.
+    /// A copied partner file may keep the original's folder variable.
     #[test]
-    fn reports_partners_that_share_a_folder_or_token() {
+    fn reports_partners_that_share_a_folder() {
         let (dir, config) = (tempfile::tempdir().unwrap(), Config::load(None, None).unwrap());
-        fs::write(dir.path().join("token"), TOKEN).unwrap();
         let folder = |url: &str| format!("kind = 'file'\nurl = '{url}'");
-        let hashed = |token: &str| format!("kind = 'mailbox'\ntoken = 'sha256:{}'", hex::encode(sha256(token.as_bytes())));
         let with_query =
             |url: &str| format!("{}\n[query]\nurl = '{url}'\n[provider]\nanswers = ['DEPOSIT']", folder("file:///own"));
-        let (plain, none) = ("kind = 'mailbox'\ntoken_file = 'token'".to_owned(), "kind = 'mailbox'".to_owned());
+        let none = "kind = 'mailbox'".to_owned();
         for (first, second, is_reported) in [
             (folder("file:///out"), folder("file:///out/"), true),
             (folder("file:///out"), with_query("file:///out"), true),
             (folder("file:///out"), with_query("file:///own"), false),
-            (plain.clone(), hashed(TOKEN), true),
-            (plain, hashed("another"), false),
             (none.clone(), none, false),
         ] {
             for (slug, transport) in [("a", &first), ("b", &second)] {
@@ -165,7 +146,7 @@ mod tests {
             assert_eq!(found.len(), usize::from(is_reported), "{first} {second}");
             assert!(found.iter().all(|fault| fault.message.starts_with("`a` and `b`")));
             let text = format!("{found:?}");
-            assert!(!text.contains(TOKEN) && !text.contains(&hex::encode(sha256(TOKEN.as_bytes()))) && !text.contains("file:/"));
+            assert!(!text.contains("file:/"));
         }
     }
 

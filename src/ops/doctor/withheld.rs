@@ -1,6 +1,6 @@
 //! Finds fields that an agreement lists but that are not delivered, because a JSON object is never delivered under its own
 //! name. For an object with fixed fields this is an error in the partner file. For a map or a union it is only a warning,
-//! because hubs run with such files.
+//! because the field is still delivered when it holds a plain value.
 
 use errors::Fault;
 use model::{

@@ -22,6 +22,7 @@ use crate::{
 };
 
 const LIMIT: Duration = Duration::from_secs(90);
+/// The start of each mailbox token, which ends with the slug of its partner.
 const TOKEN: &str = "a-mailbox-token-that-is-long-enough";
 
 const ADAPTER: &str = "[system]\nslug = 'cases'\nname = 'x'\nowner = 'y'\n[source]\nkind = 'file'\nsettle = '10ms'\n\
@@ -84,7 +85,7 @@ impl Site {
         // With one partition, events arrive in the order of the rows.
         let config = format!(
             "[hub]\ndata = '{dir}/data'\n[paths]\nadapters = '{dir}/adapters'\nschemas = '{dir}/schemas'\npartners = '{dir}/partners'\n\
-             [store]\nurl = '{store}'\n[bus]\npartitions = 1\n[http]\nlisten = '127.0.0.1:0'\n[env]\nTOKEN = '{TOKEN}'\n"
+             [store]\nurl = '{store}'\n[bus]\npartitions = 1\n[http]\nlisten = '127.0.0.1:0'\n"
         );
         fs::write(site.path("hub.toml"), config).unwrap();
         site.partner("statistics", CATCH_ALL);
@@ -113,7 +114,8 @@ impl Site {
     }
 
     pub fn partner(&self, slug: &str, agreements: &str) {
-        let text = format!("slug = '{slug}'\nname = 'x'\n[transport]\nkind = 'mailbox'\ntoken = '${{TOKEN}}'\n{agreements}");
+        let hash = hex::encode(crypto::sha::sha256(format!("{TOKEN}-{slug}").as_bytes()));
+        let text = format!("slug = '{slug}'\nname = 'x'\n[transport]\nkind = 'mailbox'\ntoken = 'sha256:{hash}'\n{agreements}");
         fs::write(self.path(&format!("partners/{slug}.toml")), text).unwrap();
     }
 
@@ -170,7 +172,7 @@ impl Site {
         let (url, mut events) = (format!("{}/v1/mailbox/{slug}/events", self.url), Vec::new());
         eventually(LIMIT, &format!("{count} events for {slug}"), async || {
             // The hub does not listen for a moment while it reloads its partners.
-            let Ok(response) = http::client().get(&url).bearer_auth(TOKEN).send().await else { return false };
+            let Ok(response) = http::client().get(&url).bearer_auth(format!("{TOKEN}-{slug}")).send().await else { return false };
             let page: Value = serde_json::from_str(&response.text().await.unwrap_or_default()).unwrap_or_default();
             events = page["events"].as_array().into_iter().flatten().map(|entry| entry["event"].clone()).collect();
             events.len() >= count
