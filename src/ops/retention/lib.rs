@@ -6,6 +6,7 @@ pub mod storage_usage;
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use adapter::reread::job;
@@ -23,12 +24,14 @@ const INITIAL_DELAY: Duration = Duration::from_secs(60);
 
 /// Runs hourly until cancelled: archives old ledger rows, deletes expired receipts and settled dead letters, and records
 /// storage usage.
-pub async fn run(hub: Arc<Hub>, lakes: Vec<Arc<LakeTarget>>, cancel: CancellationToken) {
-    clock::pause(INITIAL_DELAY, &cancel).await;
-    while !cancel.is_cancelled() {
-        round(&hub, &lakes, &cancel).await;
-        clock::pause(INTERVAL, &cancel).await;
-    }
+pub fn run(hub: Arc<Hub>, lakes: Vec<Arc<LakeTarget>>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        clock::pause(INITIAL_DELAY, &cancel).await;
+        while !cancel.is_cancelled() {
+            round(&hub, &lakes, &cancel).await;
+            clock::pause(INTERVAL, &cancel).await;
+        }
+    })
 }
 
 /// Performs one hourly run of [`run`]. Failures are logged.
@@ -99,12 +102,14 @@ pub async fn purge_dead_letters(store: &Store, before: i64) -> Result<(), Error>
 }
 
 /// Runs hourly until cancelled: removes files from the drop folders that were read or rejected long ago.
-pub async fn sweep(hub: Arc<Hub>, cancel: CancellationToken) {
-    clock::pause(INITIAL_DELAY, &cancel).await;
-    while !cancel.is_cancelled() {
-        sweep_once(&hub).await;
-        clock::pause(INTERVAL, &cancel).await;
-    }
+pub fn sweep(hub: Arc<Hub>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        clock::pause(INITIAL_DELAY, &cancel).await;
+        while !cancel.is_cancelled() {
+            sweep_once(&hub).await;
+            clock::pause(INTERVAL, &cancel).await;
+        }
+    })
 }
 
 /// Performs one hourly run of [`sweep`]. Failures are logged.

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::{expiry, storage_usage};
@@ -12,14 +13,16 @@ use telemetry::record;
 
 const INTERVAL: Duration = Duration::from_secs(60);
 
-pub async fn run(lakes: Vec<Arc<LakeTarget>>, store: Store, cancel: CancellationToken) {
-    loop {
-        tokio::select! {
-            () = cancel.cancelled() => return,
-            () = tokio::time::sleep(INTERVAL) => {}
+pub fn run(lakes: Vec<Arc<LakeTarget>>, store: Store, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        loop {
+            tokio::select! {
+                () = cancel.cancelled() => return,
+                () = tokio::time::sleep(INTERVAL) => {}
+            }
+            round(&lakes, &store, &cancel).await;
         }
-        round(&lakes, &store, &cancel).await;
-    }
+    })
 }
 
 /// Performs one of the minutely runs of [`run`]. Failures are logged.

@@ -1,36 +1,16 @@
-//! The audit trail of sharing agreements: which terms apply, and since when. Agreement files are edited outside the hub by
-//! unknown authors. A process that loads them therefore writes to the ledger how they differ from the recorded terms.
+//! Records a running hub's sharing agreements in the ledger, and retries while the database is unavailable.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use serde_json::{Map, Value, json};
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
-use super::Hub;
-use crypto::sha::sha256;
-use db::{Error, Row, Store};
-use ledger::{Entry, Kind, actor::operator_entry, chain};
-use model::{
-    agreements::{Agreements, agreement::Agreement, partner::Partner},
-    china::{key::for_display, keyed_hash::KeyedHash},
-    clock,
-    event::unlike_numbers,
-};
-use settings::keys::Keys;
-
-/// The ledger chain of agreement changes.
-pub const CHAIN: &str = "agreements";
-/// The values of an entry's `change` field.
-pub const ADDED: &str = "added";
-pub const CHANGED: &str = "changed";
-pub const REMOVED: &str = "removed";
+use crate::Hub;
+pub use crate::agreement_terms::{ADDED, CHAIN, CHANGED, REMOVED, all_terms_ever, write};
+use model::clock;
 
 /// Delay between retries.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-const ROWS: &str = "SELECT body, at FROM ledger WHERE chain = $1 AND kind = 'agreed' ORDER BY seq";
-
-/// The terms of agreements, by partner slug and agreement ID.
-type Terms = BTreeMap<(String, String), Value>;
 
 /// Writes this process's agreement changes to the ledger. Returns false if the database failed, in which case the caller
 /// should run [`retry_recording`].
@@ -40,170 +20,13 @@ pub async fn record_changes(hub: &Hub) -> bool {
 }
 
 /// Retries [`record_changes`] until it succeeds or is cancelled.
-pub async fn retry_recording(hub: Arc<Hub>, cancel: CancellationToken) {
-    loop {
-        clock::pause(RETRY_DELAY, &cancel).await;
-        if cancel.is_cancelled() || record_changes(&hub).await {
-            return;
+pub fn retry_recording(hub: Arc<Hub>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        loop {
+            clock::pause(RETRY_DELAY, &cancel).await;
+            if cancel.is_cancelled() || record_changes(&hub).await {
+                return;
+            }
         }
-    }
-}
-
-/// Returns the partner and terms of the current agreements and of all that the ledger has ever recorded. This chain is never
-/// archived. Terms that were changed or removed before their first day are omitted, because nothing was delivered under them.
-pub async fn all_terms_ever(store: &Store, keys: &Keys, agreements: &Agreements) -> Result<Vec<(String, Value)>, Error> {
-    let rows = store.read(ROWS, &[CHAIN.into()]).await?;
-    let mut all: Vec<(String, Value)> =
-        current_terms(agreements, keys).into_iter().map(|((partner, _), terms)| (partner, terms)).collect();
-    let mut next: BTreeMap<(String, String), i64> = BTreeMap::new();
-    for row in rows.iter().rev() {
-        let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let replaced = next.insert((text(&body["partner"]), text(&body["agreement"])), row.int(1));
-        // A removal entry only repeats the terms of the previous entry.
-        if body["change"] != REMOVED && replaced.is_none_or(|at| text(&body["terms"]["valid_from"]) <= clock::day_of(at)) {
-            all.push((text(&body["partner"]), body["terms"].clone()));
-        }
-    }
-    Ok(all)
-}
-
-pub async fn write(store: &Store, keys: &Keys, agreements: &Agreements, host: &str) -> Result<(), Error> {
-    let current = current_terms(agreements, keys);
-    // Check without a lock first, because most starts have nothing to write.
-    if recorded_terms(&store.read(ROWS, &[CHAIN.into()]).await?) == current {
-        return Ok(());
-    }
-    let mut tx = store.begin().await?;
-    // Take a lock, because all processes notice a changed file in the same second.
-    tx.lock_named(CHAIN).await?;
-    let recorded = recorded_terms(&tx.read(ROWS, &[CHAIN.into()]).await?);
-    chain::append_shared(&keys.ledger, &mut tx, CHAIN, &changes(&recorded, &current, host)).await?;
-    tx.commit().await
-}
-
-fn changes(recorded: &Terms, current: &Terms, host: &str) -> Vec<Entry> {
-    let entry = |(partner, id): &(String, String), change: &str, terms: &Value| {
-        operator_entry(
-            Kind::Agreed,
-            "",
-            json!({ "change": change, "partner": partner, "agreement": id, "terms": terms, "host": host }),
-        )
-    };
-    let removed = recorded.iter().filter(|(key, _)| !current.contains_key(*key));
-    let mut entries: Vec<Entry> = removed.map(|(key, terms)| entry(key, REMOVED, terms)).collect();
-    for (key, terms) in current {
-        match recorded.get(key) {
-            None => entries.push(entry(key, ADDED, terms)),
-            Some(previous) if previous != terms => entries.push(entry(key, CHANGED, terms)),
-            Some(_) => {}
-        }
-    }
-    entries
-}
-
-/// Replays ledger entries to get the terms that are currently recorded.
-fn recorded_terms(rows: &[Row]) -> Terms {
-    let mut all = Terms::new();
-    for row in rows {
-        let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
-        let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
-        let key = (text("partner"), text("agreement"));
-        if body["change"] == REMOVED {
-            all.remove(&key);
-        } else {
-            all.insert(key, body["terms"].clone());
-        }
-    }
-    all
-}
-
-fn current_terms(agreements: &Agreements, keys: &Keys) -> Terms {
-    let (hash, mut all) = (KeyedHash::new(&keys.derive("agreed")), Terms::new());
-    for partner in agreements.partners() {
-        for agreement in &partner.agreements {
-            all.insert(
-                (partner.slug.clone(), agreement.id.clone()),
-                terms(partner, agreement, &agreements.delete_key_fields(&partner.slug, &agreement.id), &hash),
-            );
-        }
-    }
-    all
-}
-
-/// Serializes everything that determines what is delivered under an agreement, using the key names of the partner file.
-fn terms(partner: &Partner, agreement: &Agreement, key: &[String], hash: &KeyedHash) -> Value {
-    let fields: BTreeMap<&str, &str> = agreement.fields.iter().map(|(field, form)| (field.as_str(), form.as_str())).collect();
-    let filter: Map<String, Value> =
-        agreement.filter.iter().map(|(field, value)| (field.clone(), redact_filter_value(value, hash))).collect();
-    // Record the order too: if two agreements match a record, the first one applies.
-    let earlier = partner.agreements.iter().take_while(|other| other.id != agreement.id);
-    let after: Vec<&str> = earlier.filter(|other| other.dataset == agreement.dataset).map(|other| other.id.as_str()).collect();
-    let codes: &[String] = if agreement.own.is_some() { &partner.codes } else { &[] };
-    let authorisation = if agreement.scope.is_empty() { json!(agreement.authorisation) } else { json!(agreement.scope) };
-    json!({
-        "dataset": agreement.dataset, "purpose": agreement.purpose, "legal_basis": agreement.legal_basis,
-        "valid_from": clock::iso_date(agreement.valid_from), "valid_to": clock::iso_date(agreement.valid_to),
-        "when": agreement.when.as_str(), "authorisation": authorisation, "questions_per_day": agreement.questions_per_day,
-        "divisions": agreement.divisions, "division_digits": agreement.division_digits, "where": filter, "own": agreement.own, "codes": codes,
-        "withdraw": agreement.withdraw, "key": key, "fields": fields, "after": after,
     })
-}
-
-/// Returns a `where` filter value as stored in the ledger. A value that could identify a person is replaced by a keyed hash,
-/// which still reveals changes.
-fn redact_filter_value(value: &Value, hash: &KeyedHash) -> Value {
-    let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    if for_display(&text) == text {
-        return value.clone();
-    }
-    Value::from(format!("hash:{}", unlike_numbers(&sha256(hash.hex(&text).as_bytes())[..16])))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use model::agreements::keys::AgreementKeys;
-
-    const NUMBER: &str = "220171197001010053";
-
-    fn agreement(id: &str, form: &str) -> String {
-        format!(
-            "[[agreement]]\nid = \"{id}\"\ndataset = \"person\"\npurpose = \"p\"\nlegal_basis = \"law\"\nvalid_from = \"2017-07-01\"\n\
-             valid_to = \"2017-12-31\"\ndivisions = [\"22\"]\nwhere = {{ id_no = \"{NUMBER}\", sex = \"1\" }}\n\
-             [agreement.fields]\nname = \"{form}\"\n"
-        )
-    }
-
-    #[tokio::test]
-    async fn concurrent_processes_record_each_change_once() {
-        let (data, partners) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        let (store, keys) = (Store::scratch(data.path()).await.unwrap(), Keys::dry_run());
-        let mut checked = 0;
-        for (listed, expected) in [
-            (vec![("a", "masked"), ("b", "masked")], "added a masked, added b masked"),
-            (vec![("a", "masked"), ("b", "masked")], ""),
-            (vec![("a", "masked"), ("b", "plain")], "changed b plain"),
-            (vec![("b", "plain"), ("a", "masked")], "changed a masked, changed b plain"),
-            (vec![("b", "plain")], "removed a masked"),
-            (vec![("b", "plain"), ("a", "masked")], "added a masked"),
-        ] {
-            let listed: String = listed.into_iter().map(|(id, form)| agreement(id, form)).collect();
-            let text = format!("slug = \"bank\"\nname = \"Bank\"\n[transport]\nkind = \"mailbox\"\n{listed}");
-            std::fs::write(partners.path().join("bank.toml"), text).unwrap();
-            let agreements = Agreements::load(partners.path(), &AgreementKeys::new(keys.derive("govern"))).unwrap();
-            let process = || Box::pin(write(&store, &keys, &agreements, "hub-1"));
-            tokio::try_join!(process(), process()).unwrap();
-            let rows = store.read(ROWS, &[CHAIN.into()]).await.unwrap();
-            let summary = |row: &Row| {
-                let body: Value = serde_json::from_str(row.str(0)).unwrap();
-                [&body["change"], &body["agreement"], &body["terms"]["fields"]["name"]]
-                    .map(|value| value.as_str().unwrap())
-                    .join(" ")
-            };
-            assert_eq!(rows[checked..].iter().map(summary).collect::<Vec<_>>().join(", "), expected);
-            assert!(rows.iter().all(|row| !row.str(0).contains(NUMBER) && row.str(0).contains(r#""sex":"1""#)));
-            checked = rows.len();
-        }
-    }
 }

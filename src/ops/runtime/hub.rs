@@ -7,10 +7,9 @@ use std::{
 };
 
 use super::{
-    catalog::{AT_START, HubDefinitions, SecretsPolicy, policies::Policies, select_adapters},
+    catalog::{AT_START, HubDefinitions, SecretsPolicy, digest, policies::Policies, select_adapters},
     former_prefix::FormerFiles,
-    monitor::liveness,
-    sandbox::Sandbox,
+    sandbox_banks::Sandbox,
     subjects,
     upgrade::{self, StepContext},
 };
@@ -29,7 +28,7 @@ use identity::{
     linkage::Model,
 };
 use ledger::books::RecentBooks;
-use model::{agreements::Agreements, china::keyed_hash::KeyedHash, schema::SchemaRegistry};
+use model::{agreements::Agreements, china::keyed_hash::KeyedHash, clock, schema::SchemaRegistry};
 use poison::probe::{PROBE_TIMEOUT, ProbeCommand};
 use settings::{BusKind, Config, keys::Keys, sqlite};
 
@@ -91,7 +90,7 @@ impl Hub {
         store.migrate().await.map_err(|error| vec![error.fault()])?;
         Box::pin(former.store_prefixes(&config, &store)).await.map_err(|error| vec![error.fault()])?;
         // Use the settings before they are adjusted below, because the doctor compares them with the file.
-        let mut process = liveness::current_process(&config, &keys);
+        let mut process = current_process(&config, &keys);
         let existing_partitions = partitions(&store).await.map_err(|error| vec![error.fault()])?;
         if existing_partitions > config.bus.partitions {
             tracing::warn!(
@@ -133,6 +132,22 @@ impl Hub {
             file: file.map(Path::to_owned),
             sandbox: OnceLock::new(),
         }))
+    }
+}
+
+/// Builds the heartbeat record that describes this process to others. Its role is filled in later.
+fn current_process(config: &Config, keys: &Keys) -> Process {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
+    let (pid, started_at) = (std::process::id(), clock::millis());
+    Process {
+        id: format!("{host}-{pid}-{started_at}-{:04x}", rand::random::<u16>()),
+        host,
+        pid: pid.into(),
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        expects: config.hub.roles.clone(),
+        plans: digest::config_digests(config, keys),
+        started_at,
+        ..Process::default()
     }
 }
 

@@ -1,7 +1,8 @@
 //! Assembles a running hub from its configuration. [`Hub`] opens all its resources, most modules are the background loops of its
-//! roles, and [`doctor`] diagnoses its environment.
+//! roles, and the `doctor` crate diagnoses its environment.
 
 pub mod agreement_audit;
+mod agreement_terms;
 mod archive;
 pub mod bulk;
 pub mod catalog;
@@ -12,8 +13,10 @@ mod objects;
 pub mod persons;
 pub mod projections;
 pub mod reload;
+mod repository;
 pub mod restart;
 pub mod sandbox;
+mod sandbox_banks;
 mod subjects;
 pub mod upgrade;
 mod wiring;

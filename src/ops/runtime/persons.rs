@@ -3,6 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use super::Hub;
@@ -14,20 +15,22 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Loads the index, signals completion by cancelling `loaded`, and keeps it up to date until cancelled.
-pub async fn run(hub: Arc<Hub>, loaded: CancellationToken, cancel: CancellationToken) {
-    let log_progress = |done, total| tracing::info!(records = done, batch = total, "loading the person index into memory");
-    let work = async {
-        while let Err(error) = hub.index.prepare(&log_progress).await {
-            tracing::warn!(%error, "cannot load the person index, will retry");
-            tokio::time::sleep(RETRY_DELAY).await;
-        }
-        loaded.cancel();
-        loop {
-            tokio::time::sleep(REFRESH_INTERVAL).await;
-            if let Err(error) = hub.index.refresh().await {
-                tracing::debug!(%error, "cannot read the identity decisions of other routers");
+pub fn run(hub: Arc<Hub>, loaded: CancellationToken, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let log_progress = |done, total| tracing::info!(records = done, batch = total, "loading the person index into memory");
+        let work = async {
+            while let Err(error) = hub.index.prepare(&log_progress).await {
+                tracing::warn!(%error, "cannot load the person index, will retry");
+                tokio::time::sleep(RETRY_DELAY).await;
             }
-        }
-    };
-    cancel.run_until_cancelled(work).await;
+            loaded.cancel();
+            loop {
+                tokio::time::sleep(REFRESH_INTERVAL).await;
+                if let Err(error) = hub.index.refresh().await {
+                    tracing::debug!(%error, "cannot read the identity decisions of other routers");
+                }
+            }
+        };
+        cancel.run_until_cancelled(work).await;
+    })
 }

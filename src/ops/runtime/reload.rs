@@ -11,9 +11,15 @@ use std::{
 };
 
 use adapter::{reread::options_of, spec::AdapterSpec};
+use backfill::rekey;
 use errors::{Fault, Faults};
 use model::{
-    agreements::{last_known_good::LastKnownGood, partner::Partner},
+    agreements::{
+        Agreements,
+        last_known_good::LastKnownGood,
+        partner::Partner,
+        subjects::{Scheme, Schemes},
+    },
     schema::SchemaRegistry,
 };
 use settings::Config;
@@ -101,7 +107,7 @@ impl ReloadWatcher {
         let mut polls = PollState { last: self.evaluated.clone(), needs_confirmation: false };
         // A task of its own, so that a slow database does not delay changed files. Dropping the set aborts it.
         let mut schemes = tokio::task::JoinSet::new();
-        schemes.spawn(subjects::changed(Arc::clone(hub)));
+        schemes.spawn(changed_schemes(Arc::clone(hub)));
         loop {
             tokio::select! {
                 Some(Ok(renewed)) = schemes.join_next() => return renewed,
@@ -276,13 +282,38 @@ fn digests(hub: &Hub) -> Result<BTreeMap<String, String>, Vec<Fault>> {
     Ok(digests)
 }
 
+/// Waits until the database has a different scheme than this process uses, and returns the hub with the stored schemes.
+async fn changed_schemes(hub: Arc<Hub>) -> Arc<Hub> {
+    loop {
+        match Box::pin(subjects::sync(&hub.store, &hub.keys, &hub.agreements)).await {
+            Ok(stored) if schemes_differ(hub.agreements.schemes(), &stored) => {
+                let agreements = Arc::new(Agreements::clone(&hub.agreements).with_schemes(stored));
+                let mut reloaded =
+                    hub.with_definitions(hub.config.clone(), Arc::clone(&hub.registry), agreements, hub.adapters.clone());
+                rekey::announce(&mut reloaded.process, reloaded.agreements.schemes());
+                return Arc::new(reloaded);
+            }
+            Ok(_) => {}
+            Err(error) => tracing::debug!(%error, "the subject schemes could not be read; retrying"),
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Returns whether the stored schemes require a restart of the roles. Rows for partners unknown to this process do not,
+/// unless they are `Moving`, on which all routers must agree.
+fn schemes_differ(used: &Schemes, stored: &Schemes) -> bool {
+    stored.iter().any(|(pair, scheme)| used.get(pair).map_or(*scheme == Scheme::Moving, |used| used != scheme))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn partner(slug: &str, form: &str) -> String {
+        let token = hex::encode(slug);
         format!(
-            "slug = '{slug}'\nname = 'P'\n[transport]\nkind = 'mailbox'\ntoken = '${{TOKEN}}'\n[[agreement]]\nid = 'x'\ndataset = 'person'\npurpose = 'p'\n\
+            "slug = '{slug}'\nname = 'P'\n[transport]\nkind = 'mailbox'\ntoken = 'sha256:{token:0>64}'\n[[agreement]]\nid = 'x'\ndataset = 'person'\npurpose = 'p'\n\
              legal_basis = 'law'\nvalid_from = '2017-07-01'\nvalid_to = '2017-12-31'\ndivisions = ['22']\n[agreement.fields]\nname = '{form}'\n"
         )
     }
@@ -296,7 +327,6 @@ mod tests {
             fs::create_dir(&*path).unwrap();
         }
         config.paths.schemas = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../schemas");
-        config.env.insert("TOKEN".to_owned(), "0123456789abcdef".repeat(2));
         for slug in slugs {
             fs::write(dir.join(format!("b/{slug}.toml")), partner(slug, "plain")).unwrap();
         }

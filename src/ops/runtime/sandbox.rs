@@ -1,15 +1,16 @@
 //! The partner sandbox: fictitious citizens, simulated banks that fail on demand, an adjustable clock, and events that a
 //! partner can trigger.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use time::Date;
 
-use super::Hub;
+pub use crate::sandbox_banks::{BankBehaviourSetter, NOT_TRIGGERED, Sandbox};
+use crate::{Hub, sandbox_banks::unknown};
 use bus::Message;
 use community::{items, partners::WORK};
-use errors::{Code, Fault};
+use errors::Fault;
 use model::{
     agreements::{
         agreement::{Agreement, DisclosureMode},
@@ -24,9 +25,6 @@ use verification::{
     authorisation,
     request::{self, RequestOutcome},
 };
-
-/// Error code: the sandbox has no such dataset, outcome, bank or bank behaviour.
-pub const NOT_TRIGGERED: Code = Code::new(6901);
 
 /// The number of the fictitious citizens' authorisation.
 const AUTHORISATION_NO: &str = "SQ-SANDBOX-1";
@@ -53,38 +51,6 @@ const CITIZENS: [(&str, &str, &str); 10] = [
     ("late", "郑迟", "220171197001019082"),
     ("junk", "冯乱", "220171197001019090"),
 ];
-
-/// The names of the behaviours that a simulated bank can be set to.
-const BANK_BEHAVIOURS: [&str; 6] = ["good", "down", "slow", "mistaken", "twice", "half"];
-
-/// A callback that sets a simulated bank's behaviour by name.
-pub type BankBehaviourSetter = Box<dyn Fn(&str) + Send + Sync>;
-
-/// The controls of a sandbox's simulated banks, by bank code.
-#[derive(Default)]
-pub struct Sandbox {
-    pub banks: BTreeMap<String, BankBehaviourSetter>,
-}
-
-fn unknown(kind: &str, known: &[&str]) -> Fault {
-    Fault::new(NOT_TRIGGERED, format!("the sandbox has no such {kind}")).expected(format!("one of {}", known.join(", ")))
-}
-
-impl Sandbox {
-    /// Sets the behaviour of a simulated bank for all its queries.
-    ///
-    /// # Errors
-    /// The sandbox has no such bank or behaviour.
-    pub fn behave(&self, bank: &str, behaviour: &str) -> Result<(), Fault> {
-        let known: Vec<&str> = self.banks.keys().map(String::as_str).collect();
-        let set_behaviour = self.banks.get(bank).ok_or_else(|| unknown("bank", &known))?;
-        if !BANK_BEHAVIOURS.contains(&behaviour) {
-            return Err(unknown("manner", &BANK_BEHAVIOURS));
-        }
-        set_behaviour(behaviour);
-        Ok(())
-    }
-}
 
 /// Stores the fictitious citizens' authorisation and verifies one of them, so that a first query is waiting for the partner.
 ///

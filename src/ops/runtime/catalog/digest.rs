@@ -27,7 +27,7 @@ pub fn config_digests(config: &Config, keys: &Keys) -> BTreeMap<String, String> 
         ("workdays", &paths.workdays),
     ];
     let mut digests = BTreeMap::from([("settings".to_owned(), digest(&hash, &settings)), (KEYS.to_owned(), digest_of(keys))]);
-    // The vhost is a separate part, so that a process of an earlier version, which lacks it, is not reported as different.
+    // Of the broker's URL, only the vhost must be the same in all processes.
     if let Some(name) = vhost(&bus.url).filter(|_| bus.kind == BusKind::Rabbitmq) {
         digests.insert("vhosts".to_owned(), digest(&hash, &name));
     }

@@ -1,13 +1,11 @@
 //! Hourly counts of records received and delivered over the last day. Each hour is one small row, a snapshot of existing
 //! counters.
 
+use crate::repository;
 use db::{Error, Store};
 use model::clock;
 
 const HOUR: i64 = 3_600_000;
-/// SQL expressions for the current totals received and delivered. Both are sums over small tables.
-const COUNTERS: &str = "(SELECT COALESCE(CAST(SUM(records + refused) AS BIGINT), 0) FROM handed_over), \
-     (SELECT COALESCE(CAST(SUM(settled) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'deliver.%')";
 /// Number of hours shown.
 pub const SHOWN: i64 = 24;
 
@@ -29,17 +27,7 @@ pub async fn record_snapshot(store: &Store) -> Result<(), Error> {
 }
 
 async fn record_snapshot_at(store: &Store, hour: i64) -> Result<(), Error> {
-    let mut tx = store.begin().await?;
-    // Store the very first snapshot under the previous hour, so that earlier traffic is not attributed to this one.
-    let sql = format!(
-        "INSERT INTO hourly (hour, came, went) SELECT CAST($1 AS BIGINT) - CASE WHEN EXISTS (SELECT 1 FROM hourly) THEN 0 ELSE 1 END, \
-         {COUNTERS} WHERE true ON CONFLICT (hour) DO UPDATE SET came = excluded.came, went = excluded.went"
-    );
-    tx.execute(&sql, &[hour.into()]).await?;
-    // Keep the newest row before the first hour shown, as that hour's baseline.
-    let sql = "DELETE FROM hourly WHERE hour < (SELECT MAX(hour) FROM hourly WHERE hour <= $1)";
-    tx.execute(sql, &[(hour - SHOWN).into()]).await?;
-    tx.commit().await
+    repository::record_hourly_totals(store, hour, hour - SHOWN).await
 }
 
 /// Returns the traffic of the last 24 hours, ending with the current, incomplete one.
@@ -51,13 +39,15 @@ pub async fn recent_hours(store: &Store) -> Result<Vec<HourlyTraffic>, Error> {
 }
 
 async fn recent_hours_at(store: &Store, now: i64) -> Result<Vec<HourlyTraffic>, Error> {
-    let sql =
-        format!("SELECT hour, came, went FROM hourly WHERE hour < $1 UNION ALL SELECT CAST($1 AS BIGINT), {COUNTERS} ORDER BY 1");
-    let rows = store.read(&sql, &[now.into()]).await?;
-    let rows: Vec<(i64, i64, i64)> = rows.iter().map(|row| (row.int(0), row.int(1), row.int(2))).collect();
+    let rows = repository::hourly_totals(store, now).await?;
     // An hour without a snapshot uses the previous one. Hours before the first snapshot show no traffic.
-    let until =
-        |hour: i64| rows.iter().rev().find(|(at, ..)| *at <= hour).or_else(|| rows.first()).map_or((0, 0), |row| (row.1, row.2));
+    let until = |hour: i64| {
+        rows.iter()
+            .rev()
+            .find(|row| row.hour <= hour)
+            .or_else(|| rows.first())
+            .map_or((0, 0), |row| (row.received, row.delivered))
+    };
     let hour = |hour: i64| {
         let (before, after) = (until(hour - 1), until(hour));
         HourlyTraffic { start: hour * HOUR, received: (after.0 - before.0).max(0), delivered: (after.1 - before.1).max(0) }

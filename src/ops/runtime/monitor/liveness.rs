@@ -3,10 +3,7 @@
 use serde::Serialize;
 
 use db::process::Process;
-use model::clock;
-use settings::{Config, ROLES, keys::Keys};
-
-use crate::catalog::digest;
+use settings::ROLES;
 
 /// The liveness of one role.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -42,22 +39,6 @@ fn role_liveness(role: &str, processes: &[Process]) -> RoleLiveness {
     let alive = of().filter(|process| process.is_alive()).count();
     let last = of().map(|process| process.silent_ms / 1000).min();
     RoleLiveness { role: role.to_owned(), processes: alive, silent_seconds: if alive > 0 { Some(0) } else { last } }
-}
-
-/// Builds the heartbeat record that describes this process to others. Its role is filled in later.
-pub fn current_process(config: &Config, keys: &Keys) -> Process {
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
-    let (pid, started_at) = (std::process::id(), clock::millis());
-    Process {
-        id: format!("{host}-{pid}-{started_at}-{:04x}", rand::random::<u16>()),
-        host,
-        pid: pid.into(),
-        version: env!("CARGO_PKG_VERSION").to_owned(),
-        expects: config.hub.roles.clone(),
-        plans: digest::config_digests(config, keys),
-        started_at,
-        ..Process::default()
-    }
 }
 
 #[cfg(test)]

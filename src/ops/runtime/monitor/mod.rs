@@ -17,7 +17,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::{Value, json};
+use futures_util::future::BoxFuture;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
@@ -30,8 +30,9 @@ use self::{
 use super::{Hub, wiring::own_depths};
 use bus::{Depth, embedded::copy};
 use db::{
-    Error, Row, Store,
+    Error, Store,
     process::{self, Process},
+    repository::{self, QueueDepth, QueueSample},
 };
 use ledger::{books, root, writeoff::LateArrivals};
 use model::{china::workday, clock};
@@ -100,12 +101,14 @@ impl Watch {
         self
     }
 
-    pub async fn run(self, cancel: CancellationToken) {
-        let store = self.hub.store.clone();
-        tokio::select! {
-            () = Box::pin(self.sample_loop(cancel)) => {}
-            never = Box::pin(probe_database(&store)) => match never {},
-        }
+    pub fn run(self, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let store = self.hub.store.clone();
+            tokio::select! {
+                () = Box::pin(self.sample_loop(cancel)) => {}
+                never = Box::pin(probe_database(&store)) => match never {},
+            }
+        })
     }
 
     async fn sample_loop(mut self, cancel: CancellationToken) {
@@ -216,22 +219,16 @@ impl Watch {
         depths: &BTreeMap<String, Depth>,
         settled: &BTreeMap<String, u64>,
         rejecting: &str,
-    ) -> Result<Vec<Row>, Error> {
+    ) -> Result<Vec<QueueDepth>, Error> {
         let held = depths.iter().filter(|(_, depth)| depth.unsettled > 0);
         self.me.held = held.map(|(queue, depth)| (queue.clone(), depth.unsettled)).collect();
         let mut tx = self.hub.store.begin().await?;
         process::write_heartbeat(&mut tx, &self.me).await?;
         process::report_rejecting_queues(&mut tx, &self.me.id, rejecting).await?;
         let processes = process::list_in(&mut tx).await?;
-        let previous_depths = tx.read("SELECT queue, messages FROM queue_depth", &[]).await?;
-        let previous_depths =
-            previous_depths.iter().map(|row| (row.text(0), u64::try_from(row.int(1)).unwrap_or_default())).collect();
+        let previous_depths = repository::messages_by_queue(&mut tx).await?;
         let rows = self.rows(depths, settled, &processes, &previous_depths);
-        let sql = "INSERT INTO queue_depth (queue, messages, at, settled, oldest_at) \
-                   SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
-                   ON CONFLICT (queue) DO UPDATE SET messages = excluded.messages, at = excluded.at, settled = queue_depth.settled + excluded.settled, \
-                   oldest_at = COALESCE(excluded.oldest_at, queue_depth.oldest_at) RETURNING queue, settled, oldest_at, messages";
-        let totals = tx.read(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
+        let totals = repository::record_queue_samples(&mut tx, &rows, clock::millis()).await?;
         tx.commit().await?;
         let lines = liveness::roles(&processes);
         let exported = std::mem::replace(&mut self.roles, lines.iter().map(|line| line.role.clone()).collect());
@@ -245,13 +242,13 @@ impl Watch {
     }
 
     /// Builds one row per queue: name, message count, messages settled by this process, and the time of the oldest message.
-    fn rows(
+    fn rows<'a>(
         &mut self,
-        depths: &BTreeMap<String, Depth>,
+        depths: &'a BTreeMap<String, Depth>,
         settled: &BTreeMap<String, u64>,
         processes: &[Process],
         previous_depths: &BTreeMap<String, u64>,
-    ) -> Vec<Value> {
+    ) -> Vec<QueueSample<'a>> {
         let (now, mut rows) = (clock::millis(), Vec::with_capacity(depths.len()));
         for (queue, depth) in depths {
             let others = processes.iter().filter(|process| process.id != self.me.id && process.may_hold_messages());
@@ -261,15 +258,15 @@ impl Watch {
             let messages =
                 if self.exact { seen } else { self.depth_filter.plausible_depth(queue, seen, before, settled, Instant::now()) };
             let oldest = if messages == 0 { Some(now) } else { self.ages.oldest_at(queue) };
-            rows.push(json!([queue, messages, settled, oldest]));
+            rows.push(QueueSample { queue, messages, settled, oldest_at: oldest });
         }
         rows
     }
 
-    fn export_metrics(&mut self, row: &Row) {
-        let (queue, settled, oldest_at) = (row.text(0), row.int(1), row.int(2));
-        let depth = u64::try_from(row.int(3)).unwrap_or_default();
+    fn export_metrics(&mut self, row: &QueueDepth) {
+        let (queue, settled, oldest_at) = (&row.queue, row.settled, row.oldest_at);
+        let depth = u64::try_from(row.messages).unwrap_or_default();
         let sample = DepthSample { now: clock::millis(), depth, settled, oldest_at: (oldest_at > 0).then_some(oldest_at) };
-        record::queue(&queue, depth, self.ages.record_sample(&queue, sample));
+        record::queue(queue, depth, self.ages.record_sample(queue, sample));
     }
 }

@@ -10,8 +10,10 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
+use crate::repository;
 use db::{Error, Store, restored};
 use errors::Code;
 use model::clock;
@@ -42,8 +44,7 @@ struct DatabaseMarker {
 
 impl DatabaseMarker {
     async fn of(store: &Store) -> Result<Self, Error> {
-        let made = store.read("SELECT CAST(installed_on AS TEXT) FROM _sqlx_migrations WHERE version = 1", &[]).await?;
-        let made = made.first().map(|row| row.text(0)).unwrap_or_default();
+        let made = repository::first_migration_time(store).await?;
         let restored = restored::last(store).await?.unwrap_or_default();
         let rows = store.read("SELECT CAST(COALESCE(SUM(seq), 0) AS BIGINT) FROM ledger_head", &[]).await?;
         Ok(Self { made, restored, rows: rows.first().map_or(0, |row| row.int(0)) })
@@ -90,27 +91,29 @@ pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
 /// Returns by how many whole hours the clock is behind the last queue sample, if at least one. On a single server, no other
 /// clock would reveal this.
 async fn hours_behind(store: &Store) -> Result<Option<i64>, Error> {
-    let last = store.read("SELECT COALESCE(MAX(at), 0) FROM queue_depth WHERE queue = 'records.0'", &[]).await?;
-    Ok(last.first().map(|row| (row.int(0) - clock::millis()) / (clock::DAY_MS / 24)).filter(|hours| *hours > 0))
+    let hours = (db::repository::last_queue_sample_at(store).await? - clock::millis()) / (clock::DAY_MS / 24);
+    Ok((hours > 0).then_some(hours))
 }
 
 /// Checks for a rollback and updates the marker file forever. It runs periodically because a process may be killed after
 /// months without a clean shutdown.
-pub async fn watch_for_rollback(store: Store, data: PathBuf) {
-    let mut is_logged = false;
-    loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        // Database failures are reported elsewhere.
-        let Ok(is_rolled_back) = was_rolled_back(&store, &data).await else { continue };
-        if is_rolled_back && !is_logged {
-            tracing::error!(
-                code = %ROLLED_BACK,
-                "the database was rolled back while the hub was running: stop the hub and follow the restore procedure \
-                 (docs/backup.md)"
-            );
+pub fn watch_for_rollback(store: Store, data: PathBuf) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut is_logged = false;
+        loop {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            // Database failures are reported elsewhere.
+            let Ok(is_rolled_back) = was_rolled_back(&store, &data).await else { continue };
+            if is_rolled_back && !is_logged {
+                tracing::error!(
+                    code = %ROLLED_BACK,
+                    "the database was rolled back while the hub was running: stop the hub and follow the restore procedure \
+                     (docs/backup.md)"
+                );
+            }
+            is_logged = is_rolled_back;
         }
-        is_logged = is_rolled_back;
-    }
+    })
 }
 
 /// Compares the database with the marker file and returns whether it was rolled back. If it was not, updates the marker.

@@ -7,7 +7,10 @@ use serde::Serialize;
 
 use super::liveness::{self, RoleLiveness};
 use control::{Pause, PauseTarget};
-use db::{Error, Row, Store, process};
+use db::{
+    Error, Store, process,
+    repository::{QueueDepth, queue_depths},
+};
 use model::clock;
 
 /// The statistics of one source system.
@@ -73,8 +76,7 @@ pub struct CounterSample {
     at: i64,
     received: BTreeMap<String, i64>,
     dead_letters: DeadLetterCounts,
-    /// Per queue: (messages, settled total, time of the oldest message, time sampled).
-    queues: BTreeMap<String, (i64, i64, i64, i64)>,
+    queues: BTreeMap<String, QueueDepth>,
     roles: Vec<RoleLiveness>,
     paused: BTreeMap<(PauseTarget, String), Pause>,
 }
@@ -92,10 +94,8 @@ pub async fn take_sample(store: &Store, previous: Option<&CounterSample>) -> Res
             Some(cached) => cached.clone(),
             None => count(store).await?,
         };
-    let queues = "SELECT queue, messages, settled, oldest_at, at FROM queue_depth";
-    let row = |row: &Row| (row.text(0), (row.int(1), row.int(2), row.int(3), row.int(4)));
-    sample.queues = store.read(queues, &[]).await?.iter().map(row).collect();
-    // A database that no newer binary has opened yet has no process table.
+    sample.queues = queue_depths(store).await?.into_iter().map(|depth| (depth.queue.clone(), depth)).collect();
+    // A database that has not been migrated has no process table.
     sample.roles = liveness::roles(&process::list(store).await.unwrap_or_default());
     // A database that has not been migrated has no pauses.
     sample.paused = control::load_state(store).await.map(|state| state.paused).unwrap_or_default();
@@ -141,12 +141,12 @@ pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport 
         systems.entry(system).or_default().paused = Some(pause.clone());
     }
     let paused = |queue: &str| now.paused.get(&(PauseTarget::Partner, queue.strip_prefix("deliver.")?.to_owned())).cloned();
-    let queues = now.queues.iter().map(|(queue, (messages, settled, oldest, _))| QueueStats {
+    let queues = now.queues.iter().map(|(queue, QueueDepth { messages, settled, oldest_at: oldest, .. })| QueueStats {
         queue: queue.clone(),
         messages: *messages,
         oldest_seconds: if *messages == 0 || *oldest == 0 { 0 } else { (now.at - oldest).max(0) / 1000 },
-        rate: rate(*settled, before.queues.get(queue).map(|(_, settled, ..)| *settled)),
-        arriving: rate(settled + messages, before.queues.get(queue).map(|(messages, settled, ..)| settled + messages)),
+        rate: rate(*settled, before.queues.get(queue).map(|depth| depth.settled)),
+        arriving: rate(settled + messages, before.queues.get(queue).map(|depth| depth.settled + depth.messages)),
         paused: paused(queue),
     });
     ThroughputReport {
@@ -155,7 +155,7 @@ pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport 
         queues: queues.collect(),
         roles: now.roles.clone(),
         letters: now.dead_letters.clone(),
-        seen_seconds: now.queues.values().map(|(.., seen)| (now.at - seen).max(0) / 1000).min(),
+        seen_seconds: now.queues.values().map(|depth| (now.at - depth.at).max(0) / 1000).min(),
     }
 }
 

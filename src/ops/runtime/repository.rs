@@ -1,0 +1,87 @@
+//! The table `hourly`, the planner's statistics, and reads that combine the tables of several crates.
+
+use std::collections::BTreeSet;
+
+use db::{Arg, Error, Row, Store};
+
+/// SQL expressions for the current totals received and delivered. Both are sums over small tables.
+const COUNTERS: &str = "(SELECT COALESCE(CAST(SUM(records + refused) AS BIGINT), 0) FROM handed_over), \
+     (SELECT COALESCE(CAST(SUM(settled) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'deliver.%')";
+/// SQL that finds the tables with more than 1,000 modified rows since their last `ANALYZE`, where that is more than half of
+/// their live rows.
+const OUTGROWN: &str = "SELECT CAST(relname AS TEXT) FROM pg_stat_user_tables WHERE schemaname = current_schema() \
+     AND n_mod_since_analyze > 1000 AND n_mod_since_analyze > n_live_tup / 2 ORDER BY relname";
+/// Reduces the `ANALYZE` sample to a quarter of the default. That still gives the table size, and a new hub analyzes thirty
+/// tables repeatedly.
+const SAMPLE: &str = "SET LOCAL default_statistics_target = 25";
+
+/// The totals received and delivered at the end of an hour.
+pub(crate) struct HourlyTotals {
+    /// Hours since 1970.
+    pub hour: i64,
+    pub received: i64,
+    pub delivered: i64,
+}
+
+/// Stores the current totals under `hour`, and deletes the rows before the last one up to `baseline_hour`.
+pub(crate) async fn record_hourly_totals(store: &Store, hour: i64, baseline_hour: i64) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    // Store the very first snapshot under the previous hour, so that earlier traffic is not attributed to this one.
+    let sql = format!(
+        "INSERT INTO hourly (hour, came, went) SELECT CAST($1 AS BIGINT) - CASE WHEN EXISTS (SELECT 1 FROM hourly) THEN 0 ELSE 1 END, \
+         {COUNTERS} WHERE true ON CONFLICT (hour) DO UPDATE SET came = excluded.came, went = excluded.went"
+    );
+    tx.execute(&sql, &[hour.into()]).await?;
+    // Keep the newest row before the first hour shown, as that hour's baseline.
+    let sql = "DELETE FROM hourly WHERE hour < (SELECT MAX(hour) FROM hourly WHERE hour <= $1)";
+    tx.execute(sql, &[baseline_hour.into()]).await?;
+    tx.commit().await
+}
+
+/// Returns the stored totals before the hour `now` in order, followed by the current totals.
+pub(crate) async fn hourly_totals(store: &Store, now: i64) -> Result<Vec<HourlyTotals>, Error> {
+    let sql =
+        format!("SELECT hour, came, went FROM hourly WHERE hour < $1 UNION ALL SELECT CAST($1 AS BIGINT), {COUNTERS} ORDER BY 1");
+    let rows = store.read(&sql, &[now.into()]).await?;
+    let totals = |row: &Row| HourlyTotals { hour: row.int(0), received: row.int(1), delivered: row.int(2) };
+    Ok(rows.iter().map(totals).collect())
+}
+
+/// Returns the PostgreSQL tables whose planner statistics are outdated.
+pub(crate) async fn outgrown_tables(store: &Store) -> Result<Vec<String>, Error> {
+    Ok(store.read(OUTGROWN, &[]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Updates the planner statistics of a table from [`outgrown_tables`].
+pub(crate) async fn analyze(store: &Store, table: &str) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    tx.execute(SAMPLE, &[]).await?;
+    // The names come from the hub's own migrations, so they are safe to interpolate. A locked table is being vacuumed and is
+    // analyzed by that.
+    tx.execute(&format!("ANALYZE (SKIP_LOCKED) \"{table}\""), &[]).await?;
+    tx.commit().await
+}
+
+/// Returns the time of the first migration as text, which identifies a database and its backups.
+pub(crate) async fn first_migration_time(store: &Store) -> Result<String, Error> {
+    let rows = store.read("SELECT CAST(installed_on AS TEXT) FROM _sqlx_migrations WHERE version = 1", &[]).await?;
+    Ok(rows.first().map(|row| row.text(0)).unwrap_or_default())
+}
+
+/// A delivery that a router has recorded in the ledger.
+pub(crate) struct RoutedDelivery {
+    pub id: String,
+    pub event: String,
+    pub occurrence: String,
+    pub receiver: String,
+}
+
+/// Returns the IDs of those `deliveries` that are in flight: their record is open, and they have no receipt or dead letter.
+pub(crate) async fn in_flight(store: &Store, deliveries: &[RoutedDelivery]) -> Result<BTreeSet<String>, Error> {
+    let sql = "SELECT value ->> 0 FROM {rows} CROSS JOIN arrival a WHERE a.occurrence = value ->> 2 AND COALESCE(a.open > a.parked, FALSE) \
+               AND NOT EXISTS (SELECT 1 FROM receipt r WHERE r.delivery_id = value ->> 0) \
+               AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.event_id = value ->> 1 \
+               AND COALESCE(d.stage = 'deliver' AND d.occurrence = a.occurrence AND d.subscription = value ->> 3, FALSE))";
+    let rows = deliveries.iter().map(|one| (one.id.as_str(), one.event.as_str(), one.occurrence.as_str(), one.receiver.as_str()));
+    Ok(store.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect())
+}
