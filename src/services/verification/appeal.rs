@@ -8,10 +8,16 @@ use serde_json::{Value, json};
 use super::{
     NO_REQUEST, Subject,
     authorisation::{self, Refusal, RequestedScope},
+    repository::{
+        AppealState, RequestState,
+        answers::{self, AppealSummary, NewAppeal, OpenAppeal},
+        queries::{self, NewQuery},
+        requests,
+    },
     request,
     storage::{MAX_ATTEMPTS, VerificationStore, entry},
 };
-use db::{Arg, Error, Row, Tx};
+use db::{Error, Tx};
 use errors::{Code, Fault};
 use ledger::Kind;
 use model::clock;
@@ -87,40 +93,29 @@ async fn try_file_appeal(
     input: AppealInput<'_>,
 ) -> Result<Result<String, Fault>, Error> {
     let mut tx = verifications.store.begin().await?;
-    let sql = "SELECT v.state, COUNT(q.query_no), \
-               (SELECT COUNT(*) FROM verification_appeal a WHERE a.request_no = $1 AND a.provider = $2), \
-               (SELECT COUNT(*) FROM verification_appeal a WHERE a.request_no = $1 AND a.provider = $2 AND a.state = 'OPEN') \
-               FROM verification v LEFT JOIN verification_query q ON q.request_no = v.request_no AND q.provider = $2 \
-               WHERE v.request_no = $1 GROUP BY v.state";
-    let rows = tx.read(sql, &[request_no.into(), provider.into()]).await?;
-    let Some(row) = rows.first() else { return Ok(Err(Fault::new(NO_REQUEST, "no request has this number"))) };
-    if row.text(0) != "REPORTED" {
+    let Some(counts) = answers::appeal_counts(&mut tx, request_no, provider).await? else {
+        return Ok(Err(Fault::new(NO_REQUEST, "no request has this number")));
+    };
+    if counts.request_state != Some(RequestState::Reported) {
         return Ok(Err(appeal_error("there is no report to appeal against, or its details have been erased")));
     }
-    if row.int(1) == 0 {
+    if counts.queries == 0 {
         return Ok(Err(appeal_error("this provider was not queried")));
     }
-    if row.int(3) > 0 {
+    if counts.open_appeals > 0 {
         // Make retries idempotent: a caller that lost the response cannot look up the appeal's ID.
-        let sql = "SELECT id, reason FROM verification_appeal WHERE request_no = $1 AND provider = $2 AND asked_by = $3 AND (state || '') = 'OPEN'";
-        let own = tx.read(sql, &[request_no.into(), provider.into(), input.by.trim().into()]).await?;
-        let same = own.iter().find(|row| verifications.open::<String>(row.str(1)).is_ok_and(|reason| reason == input.reason));
+        let own = answers::open_appeals_by(&mut tx, request_no, provider, input.by.trim()).await?;
+        let same = own
+            .into_iter()
+            .find(|appeal| verifications.open::<String>(&appeal.encrypted_reason).is_ok_and(|reason| reason == input.reason));
         return Ok(same
-            .map(|row| row.text(0))
+            .map(|appeal| appeal.id)
             .ok_or_else(|| appeal_error("an appeal about this provider is already awaiting a decision")));
     }
-    let id = format!("AP-{}", request::public_id(&[request_no, provider, &row.int(2).to_string()]));
-    let sql = "INSERT INTO verification_appeal (id, request_no, provider, state, reason, asked_by, decided_by, at, decided_at) \
-               VALUES ($1, $2, $3, 'OPEN', $4, $5, '', $6, 0)";
-    let args: [Arg; 6] = [
-        id.as_str().into(),
-        request_no.into(),
-        provider.into(),
-        verifications.seal(&input.reason).into(),
-        input.by.trim().into(),
-        clock::millis().into(),
-    ];
-    tx.execute(sql, &args).await?;
+    let id = format!("AP-{}", request::public_id(&[request_no, provider, &counts.appeals.to_string()]));
+    let encrypted_reason = verifications.seal(&input.reason);
+    answers::insert_appeal(&mut tx, NewAppeal { id: &id, request_no, provider, encrypted_reason, asked_by: input.by.trim() })
+        .await?;
     let body = json!({ "appeal": id, "provider": provider, "by": redact_numbers(input.by.trim()) });
     verifications.append_to_ledger(&mut tx, vec![entry(Kind::Disputed, request_no, body)]).await?;
     tx.commit().await?;
@@ -131,65 +126,64 @@ async fn try_decide(verifications: &VerificationStore, id: &str, by: &str, appro
     let mut tx = verifications.store.begin().await?;
     // Serialize concurrent decisions. Lock the ledger before the request, in the same order as answers and reports do.
     verifications.lock_ledger(&mut tx).await?;
-    let sql = "SELECT a.asked_by, a.request_no, a.provider, v.state, v.authorisation, v.division, v.kinds, v.members, \
-               (SELECT MAX(q.turn) FROM verification_query q WHERE q.request_no = a.request_no AND q.provider = a.provider) \
-               FROM verification_appeal a JOIN verification v ON v.request_no = a.request_no WHERE a.id = $1 AND a.state = 'OPEN'";
-    let rows = tx.read(sql, &[id.into()]).await?;
-    let Some(row) = rows.first() else { return Ok(Err(appeal_error("no open appeal has this number"))) };
-    if approve && row.text(0).to_lowercase() == by.trim().to_lowercase() {
+    let Some(appeal) = answers::open_appeal(&mut tx, id).await? else {
+        return Ok(Err(appeal_error("no open appeal has this number")));
+    };
+    if approve && appeal.asked_by.to_lowercase() == by.trim().to_lowercase() {
         return Ok(Err(
             Fault::new(FOUR_EYES, "the officer who requested the second query cannot approve it").hint("ask a colleague")
         ));
     }
     let queries = if approve {
-        match reopen(verifications, &mut tx, row).await? {
+        match reopen(verifications, &mut tx, &appeal).await? {
             Ok(queries) => queries,
             Err(fault) => return Ok(Err(fault)),
         }
     } else {
         0
     };
-    let state = if approve { "APPROVED" } else { "REFUSED" };
-    let sql = "UPDATE verification_appeal SET state = $2, decided_by = $3, decided_at = $4 WHERE id = $1";
-    tx.execute(sql, &[id.into(), state.into(), by.trim().into(), clock::millis().into()]).await?;
-    let body =
-        json!({ "appeal": id, "provider": row.text(2), "by": redact_numbers(by.trim()), "state": state, "queries": queries });
-    verifications.append_to_ledger(&mut tx, vec![entry(Kind::Decided, &row.text(1), body)]).await?;
+    let state = if approve { AppealState::Approved } else { AppealState::Refused };
+    answers::decide_appeal(&mut tx, id, state, by.trim()).await?;
+    let body = json!({ "appeal": id, "provider": appeal.provider, "by": redact_numbers(by.trim()), "state": state.as_str(),
+        "queries": queries });
+    verifications.append_to_ledger(&mut tx, vec![entry(Kind::Decided, &appeal.request.request_no, body)]).await?;
     tx.commit().await?;
     Ok(Ok(queries))
 }
 
 /// Creates a new query to this provider for each household member, and reopens the request.
-async fn reopen(verifications: &VerificationStore, tx: &mut Tx, row: &Row) -> Result<Result<usize, Fault>, Error> {
-    if row.text(3) != "REPORTED" {
+async fn reopen(verifications: &VerificationStore, tx: &mut Tx, appeal: &OpenAppeal) -> Result<Result<usize, Fault>, Error> {
+    if appeal.request_state != Some(RequestState::Reported) {
         return Ok(Err(appeal_error("the request is still in progress, or its details have been erased")));
     }
-    let (request_no, provider, round) = (row.text(1), row.text(2), row.int(8) + 1);
-    let subjects: Vec<Subject> = verifications.open(&row.text(7))?;
-    let kinds: Value = serde_json::from_str(&row.text(6)).unwrap_or_default();
+    let (request_no, provider, round) = (appeal.request.request_no.as_str(), appeal.provider.as_str(), appeal.last_round + 1);
+    let subjects: Vec<Subject> = verifications.open(&appeal.request.encrypted_members)?;
+    let kinds: Value = serde_json::from_str(&appeal.request.kinds).unwrap_or_default();
     let kinds: Vec<String> = serde_json::from_value(kinds["kinds"].clone()).unwrap_or_default();
-    let stored = authorisation::get_in(verifications, tx, &row.text(4)).await?;
-    let wanted = RequestedScope { division: &row.text(5), kinds: &kinds, subjects: &subjects, today: clock::today() };
+    let stored = authorisation::get_in(verifications, tx, &appeal.request.authorisation).await?;
+    let wanted = RequestedScope { division: &appeal.request.division, kinds: &kinds, subjects: &subjects, today: clock::today() };
     if let Err(Refusal(code, text)) = authorisation::check_new_request(stored.as_ref(), &wanted) {
         return Ok(Err(Fault::new(code, text)));
     }
-    let Some(source) = verifications.providers.find(&provider) else {
+    let Some(source) = verifications.providers.find(provider) else {
         return Ok(Err(appeal_error("this provider is no longer connected")));
     };
     let due = request::due(source.answers.within, clock::today(), clock::millis());
     let as_of = clock::iso_date(clock::today());
-    let provider_key = request::appeal_provider_key(&provider, round, &as_of);
-    let queries: Vec<Value> = subjects
+    let provider_key = request::appeal_provider_key(provider, round, &as_of);
+    let new: Vec<NewQuery> = subjects
         .iter()
         .enumerate()
-        .map(|(member, subject)| {
-            json!([request::query_no(&verifications.keys, &request_no, subject, &provider_key), member, provider, due])
+        .map(|(member, subject)| NewQuery {
+            number: request::query_no(&verifications.keys, request_no, subject, &provider_key),
+            member,
+            provider,
+            due_at: due,
         })
         .collect();
-    request::insert_queries(tx, &request_no, (round, &as_of), &queries).await?;
-    let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE request_no = $1";
-    tx.execute(sql, &[request_no.into()]).await?;
-    Ok(Ok(queries.len()))
+    queries::insert(tx, request_no, round, &as_of, &new).await?;
+    requests::reopen_for_appeal(tx, request_no).await?;
+    Ok(Ok(new.len()))
 }
 
 /// Maximum number of appeals in one listing.
@@ -200,14 +194,11 @@ pub const MAX_LISTED: i64 = 500;
 /// # Errors
 /// The database failed.
 pub async fn list(verifications: &VerificationStore, request_no: Option<&str>) -> Result<Vec<Value>, Error> {
-    let sql = "SELECT id, request_no, provider, state, asked_by, decided_by, at FROM verification_appeal \
-               WHERE request_no = $1 OR $1 = '' ORDER BY CASE state WHEN 'OPEN' THEN 0 ELSE 1 END, at DESC LIMIT $2";
-    let rows = verifications.store.read(sql, &[request_no.unwrap_or_default().into(), MAX_LISTED.into()]).await?;
-    let to_json = |row: &Row| {
-        json!({ "appeal": row.text(0), "request_no": row.text(1), "provider": row.text(2), "state": row.text(3),
-            "asked_by": row.text(4), "decided_by": row.text(5), "asked_at": clock::rfc3339_of(row.int(6)) })
+    let to_json = |appeal: &AppealSummary| {
+        json!({ "appeal": appeal.id, "request_no": appeal.request_no, "provider": appeal.provider, "state": appeal.state,
+            "asked_by": appeal.asked_by, "decided_by": appeal.decided_by, "asked_at": clock::rfc3339_of(appeal.asked_at) })
     };
-    Ok(rows.iter().map(to_json).collect())
+    Ok(answers::appeals(&verifications.store, request_no, MAX_LISTED).await?.iter().map(to_json).collect())
 }
 
 /// Returns the decrypted reasons of a request's appeals by appeal ID, or nothing once the request is closed. A caller that
@@ -216,11 +207,9 @@ pub async fn list(verifications: &VerificationStore, request_no: Option<&str>) -
 /// # Errors
 /// The database failed, or a reason cannot be decrypted.
 pub async fn reasons(verifications: &VerificationStore, request_no: &str) -> Result<BTreeMap<String, String>, Error> {
-    let sql = "SELECT a.id, a.reason FROM verification_appeal a JOIN verification v ON v.request_no = a.request_no \
-               WHERE a.request_no = $1 AND a.reason <> '' AND v.state <> 'CLOSED'";
     let mut reasons = BTreeMap::new();
-    for row in verifications.store.read(sql, &[request_no.into()]).await? {
-        reasons.insert(row.text(0), verifications.open::<String>(row.str(1))?);
+    for appeal in answers::appeal_reasons(&verifications.store, request_no).await? {
+        reasons.insert(appeal.id, verifications.open::<String>(&appeal.encrypted_reason)?);
     }
     Ok(reasons)
 }

@@ -6,11 +6,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    EXPECTED_ID_NUMBER, EXPECTED_ID_TYPE, REVOKED, UNREADABLE, due, is_valid_id_number, is_valid_id_type,
+    EXPECTED_ID_NUMBER, EXPECTED_ID_TYPE, REVOKED, UNREADABLE, is_valid_id_number, is_valid_id_type,
+    repository::{
+        queries,
+        requests::{self, AuthorisationRecord},
+    },
     storage::{MAX_ATTEMPTS, VerificationStore, entry},
 };
-use db::{Arg, Error, Row, Tx};
-use errors::Fault;
+use db::{Error, Tx};
+use errors::{Code, Fault};
 use ledger::{Entry, Kind};
 use model::{
     china::{codes::CodeLists, name},
@@ -120,21 +124,19 @@ pub async fn submit(
         // An authorisation stored under earlier validation rules is still valid.
         return Ok(if is_stored(verifications, authorisation).await? { Ok(()) } else { Err(fault) });
     }
-    let sql = "INSERT INTO authorisation (no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at, reason, at) \
-               VALUES ($1, $2, $3, $4, $5, $6, $7, 0, '', $8) ON CONFLICT DO NOTHING";
-    let args: [Arg; 8] = [
-        authorisation.no.as_str().into(),
-        authorisation.division.as_str().into(),
-        authorisation.signed_at.as_str().into(),
-        authorisation.valid_to.as_str().into(),
-        json!(authorisation.scope).to_string().into(),
-        authorisation.image_sha256.as_str().into(),
-        verifications.seal(&authorisation.members).into(),
-        clock::millis().into(),
-    ];
+    let record = AuthorisationRecord {
+        no: authorisation.no.clone(),
+        division: authorisation.division.clone(),
+        signed_at: authorisation.signed_at.clone(),
+        valid_to: authorisation.valid_to.clone(),
+        scope: json!(authorisation.scope).to_string(),
+        image_sha256: authorisation.image_sha256.clone(),
+        encrypted_members: verifications.seal(&authorisation.members),
+        is_revoked: false,
+    };
     // Insert first and compare afterwards. Otherwise two concurrent submissions would both find the number free.
     let mut tx = verifications.store.begin().await?;
-    let is_new = tx.execute(sql, &args).await? > 0;
+    let is_new = requests::insert_authorisation(&mut tx, record).await?;
     if is_new {
         Box::pin(verifications.append_to_ledger(&mut tx, vec![ledger_entry(authorisation, by)])).await?;
     }
@@ -161,7 +163,7 @@ fn ledger_entry(authorisation: &Authorisation, by: &str) -> Entry {
 
 /// Loads an authorisation by number.
 pub async fn get(verifications: &VerificationStore, no: &str) -> Result<Option<StoredAuthorisation>, Error> {
-    first(verifications, &verifications.store.read(GET, &[no.into()]).await?)
+    requests::authorisation(&verifications.store, no).await?.map(|record| decrypt(verifications, record)).transpose()
 }
 
 /// Like [`get`], inside a transaction.
@@ -170,24 +172,20 @@ pub(super) async fn get_in(
     tx: &mut Tx,
     no: &str,
 ) -> Result<Option<StoredAuthorisation>, Error> {
-    first(verifications, &tx.read(GET, &[no.into()]).await?)
+    requests::authorisation_in(tx, no).await?.map(|record| decrypt(verifications, record)).transpose()
 }
 
-const GET: &str =
-    "SELECT no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at FROM authorisation WHERE no = $1";
-
-fn first(verifications: &VerificationStore, rows: &[Row]) -> Result<Option<StoredAuthorisation>, Error> {
-    let Some(row) = rows.first() else { return Ok(None) };
+fn decrypt(verifications: &VerificationStore, record: AuthorisationRecord) -> Result<StoredAuthorisation, Error> {
     let authorisation = Authorisation {
-        no: row.text(0),
-        division: row.text(1),
-        signed_at: row.text(2),
-        valid_to: row.text(3),
-        scope: serde_json::from_str(&row.text(4)).unwrap_or_default(),
-        image_sha256: row.text(5),
-        members: verifications.open(&row.text(6))?,
+        no: record.no,
+        division: record.division,
+        signed_at: record.signed_at,
+        valid_to: record.valid_to,
+        scope: serde_json::from_str(&record.scope).unwrap_or_default(),
+        image_sha256: record.image_sha256,
+        members: verifications.open(&record.encrypted_members)?,
     };
-    Ok(Some(StoredAuthorisation { authorisation, revoked: row.int(7) != 0 }))
+    Ok(StoredAuthorisation { authorisation, revoked: record.is_revoked })
 }
 
 /// Revokes an authorisation and logs `by` in the ledger. Returns whether an unrevoked authorisation existed.
@@ -206,18 +204,36 @@ pub async fn revoke(verifications: &VerificationStore, no: &str, by: &str, reaso
 
 async fn try_revoke(verifications: &VerificationStore, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
     let mut tx = verifications.store.begin().await?;
-    let sql = "UPDATE authorisation SET revoked_at = $2, reason = $3 WHERE no = $1 AND revoked_at = 0";
-    let touched = tx.execute(sql, &[no.into(), clock::millis().into(), redact_numbers(reason).into()]).await?;
-    if touched == 1 {
+    let was_active = requests::revoke_authorisation(&mut tx, no, &redact_numbers(reason)).await?;
+    if was_active {
         verifications.append_to_ledger(&mut tx, vec![entry(Kind::Revoked, no, json!({ "authorisation": no, "by": by }))]).await?;
-        let sql = "SELECT request_no FROM verification WHERE state = 'OPEN' AND authorisation = $1";
-        let open = tx.read(sql, &[no.into()]).await?;
-        for request in open {
-            due::cancel_request_in(verifications, &mut tx, &request.text(0), no, REVOKED).await?;
+        for request_no in requests::open_under(&mut tx, no).await? {
+            cancel_request_in(verifications, &mut tx, &request_no, no, REVOKED).await?;
         }
         tx.commit().await?;
     }
-    Ok(touched == 1)
+    Ok(was_active)
+}
+
+/// Cancels a request's unsent queries and writes one ledger entry, even under concurrent calls. Returns how many were
+/// cancelled.
+/// - An acknowledged query was sent under a valid authorisation, so only its reminder is cancelled.
+/// - A query that is still in a mailbox is withheld there and no longer awaited. It is marked `acked`, because the provider
+///   may have fetched it and may answer.
+pub(super) async fn cancel_request_in(
+    verifications: &VerificationStore,
+    tx: &mut Tx,
+    request_no: &str,
+    authorisation: &str,
+    code: Code,
+) -> Result<usize, Error> {
+    verifications.lock_ledger(tx).await?;
+    let touched = queries::cancel_undisclosed(tx, request_no, code).await?;
+    if touched > 0 {
+        let body = json!({ "authorisation": authorisation, "code": code, "queries": touched });
+        verifications.append_to_ledger(tx, vec![entry(Kind::Refused, request_no, body)]).await?;
+    }
+    Ok(usize::try_from(touched).unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -23,15 +23,17 @@ pub mod answer;
 pub mod appeal;
 pub mod authorisation;
 pub mod due;
-mod expire;
 pub mod files;
+mod lane;
 pub mod outstanding;
 pub mod providers;
 pub mod report;
+pub mod repository;
 pub mod request;
 pub mod storage;
 #[cfg(test)]
 mod tests;
+pub mod upgrade;
 pub mod worker;
 
 use async_trait::async_trait;

@@ -9,11 +9,15 @@ use time::{Date, OffsetDateTime};
 use super::{
     BAD_PURPOSE, INCOMPLETE, NOT_ANSWERED, OTHER_REQUEST, Subject,
     authorisation::{self, Refusal, RequestedScope},
-    due::UNSCHEDULED,
     providers::{ProviderConfig, is_same_kind},
+    repository::{
+        RequestState,
+        queries::{self, NewQuery},
+        requests::{self, ExistingRequest, NewRequest, RequestScope},
+    },
     storage::{MAX_ATTEMPTS, VerificationStore, entry},
 };
-use db::{Arg, Error, Row};
+use db::Error;
 use errors::Fault;
 use ledger::Kind;
 use model::{agreements::partner::AnswerDeadline, china::workday::add_workdays, clock};
@@ -43,9 +47,8 @@ pub async fn begin(verifications: &VerificationStore, request: &Request, by: &st
         // The request may have been accepted under earlier rules. An error would make its sender believe that no queries are
         // running.
         let request_no = numbers::request_number(verifications, request).await.map_err(|error| error.fault())?;
-        let rows =
-            verifications.store.read(EXISTING_REQUEST, &[request_no.as_str().into()]).await.map_err(|error| error.fault())?;
-        let is_known = rows.first().is_some_and(|row| is_repeat(verifications, row, request, by));
+        let existing = requests::existing(&verifications.store, &request_no).await.map_err(|error| error.fault())?;
+        let is_known = existing.is_some_and(|existing| is_repeat(verifications, &existing, request, by));
         return if is_known { Ok(RequestOutcome::Duplicate { request_no }) } else { Err(fault) };
     }
     let mut attempt = 1;
@@ -82,10 +85,10 @@ async fn try_begin(verifications: &VerificationStore, request: &Request, by: &st
     };
     let mut tx = verifications.store.begin().await?;
     let content = numbers::content_hash(&verifications.keys, request);
-    if let Some(row) = tx.read(EXISTING_REQUEST, &[request_no.as_str().into()]).await?.first()
-        && row.text(0) != "REFUSED"
+    if let Some(existing) = requests::existing_in(&mut tx, &request_no).await?
+        && existing.state != Some(RequestState::Refused)
     {
-        if !is_repeat(verifications, row, request, by) {
+        if !is_repeat(verifications, &existing, request, by) {
             let fault = Fault::new(OTHER_REQUEST, "a request with this number already exists with different content");
             return Ok(RequestOutcome::Refused { request_no, fault });
         }
@@ -93,7 +96,7 @@ async fn try_begin(verifications: &VerificationStore, request: &Request, by: &st
     }
     let context = json!({ "authorisation": request.authorisation, "purpose": request.purpose, "division": request.division,
         "operator": redact_numbers(&request.operator), "by": by });
-    let state = if verdict.is_ok() { "OPEN" } else { "REFUSED" };
+    let state = if verdict.is_ok() { RequestState::Open } else { RequestState::Refused };
     insert(verifications, &mut tx, request, &request_no, by, state, &content).await?;
     let outcome = match verdict {
         Err(Refusal(code, text)) => {
@@ -114,14 +117,12 @@ async fn try_begin(verifications: &VerificationStore, request: &Request, by: &st
     Ok(outcome)
 }
 
-const EXISTING_REQUEST: &str = "SELECT state, asked_by, kinds FROM verification WHERE request_no = $1";
-
-/// Returns whether the row from [`EXISTING_REQUEST`] is an accepted request with the same content and submitter.
-fn is_repeat(verifications: &VerificationStore, row: &Row, request: &Request, by: &str) -> bool {
-    let stored: Value = serde_json::from_str(&row.text(2)).unwrap_or_default();
+/// Returns whether the existing request was accepted and has the same content and submitter.
+fn is_repeat(verifications: &VerificationStore, existing: &ExistingRequest, request: &Request, by: &str) -> bool {
+    let stored: Value = serde_json::from_str(&existing.kinds).unwrap_or_default();
     let is_same = stored["content"] == numbers::content_hash(&verifications.keys, request)
-        || stored["content"] == numbers::legacy_content_hash(request);
-    row.text(0) != "REFUSED" && is_same && row.text(1) == by
+        || stored["content"] == numbers::format_1_content_hash(request);
+    existing.state != Some(RequestState::Refused) && is_same && existing.asked_by == by
 }
 
 async fn insert(
@@ -130,37 +131,34 @@ async fn insert(
     request: &Request,
     request_no: &str,
     by: &str,
-    state: &str,
+    state: RequestState,
     content: &str,
 ) -> Result<(), Error> {
-    let sql = "INSERT INTO verification (request_no, authorisation, purpose, division, operator, asked_by, as_of, kinds, members, declared, state, version, at) \
-               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, 0, $12) \
-               ON CONFLICT (request_no) DO UPDATE SET authorisation = excluded.authorisation, purpose = excluded.purpose, division = excluded.division, \
-               operator = excluded.operator, asked_by = excluded.asked_by, as_of = excluded.as_of, kinds = excluded.kinds, members = excluded.members, \
-               declared = excluded.declared, state = excluded.state, at = excluded.at WHERE verification.state = 'REFUSED'";
     let declared =
         json!({ "declared": request.declared, "standard_month": request.standard_month, "household": request.household });
     // Store no personal data for a rejected request. It gets no report, so nothing would trigger its erasure.
-    let (members, declared) = if state == "REFUSED" {
+    let (members, declared) = if state == RequestState::Refused {
         (String::new(), String::new())
     } else {
         (verifications.seal(&request.subjects()), verifications.seal(&declared))
     };
-    let args: [Arg; 12] = [
-        request_no.into(),
-        request.authorisation.as_str().into(),
-        request.purpose.as_str().into(),
-        request.division.as_str().into(),
-        redact_numbers(&request.operator).into(),
-        by.into(),
-        request.as_of.as_str().into(),
-        json!({ "kinds": request.kinds, "content": content }).to_string().into(),
-        members.into(),
-        declared.into(),
-        state.into(),
-        clock::millis().into(),
-    ];
-    if tx.execute(sql, &args).await? == 1 {
+    let scope = RequestScope {
+        request_no: request_no.to_owned(),
+        authorisation: request.authorisation.clone(),
+        division: request.division.clone(),
+        kinds: json!({ "kinds": request.kinds, "content": content }).to_string(),
+        encrypted_members: members,
+    };
+    let new = NewRequest {
+        scope,
+        purpose: &request.purpose,
+        operator: redact_numbers(&request.operator).to_string(),
+        asked_by: by,
+        as_of: &request.as_of,
+        encrypted_declaration: declared,
+        state,
+    };
+    if requests::insert(tx, new).await? {
         Ok(())
     } else {
         Err(Error::Conflict("the same request was submitted concurrently".to_owned()))
@@ -175,34 +173,15 @@ async fn fan_out(
     subjects: &[Subject],
 ) -> Result<usize, Error> {
     let (today, now) = (clock::today(), clock::millis());
-    let mut rows = Vec::new();
+    let mut new = Vec::new();
     for source in sources {
-        let (code, due) = (source.code(), due(source.answers.within, today, now));
+        let (provider, due_at) = (source.code(), due(source.answers.within, today, now));
         for (member, subject) in subjects.iter().enumerate() {
-            rows.push(json!([query_no(&verifications.keys, request_no, subject, code), member, code, due]));
+            new.push(NewQuery { number: query_no(&verifications.keys, request_no, subject, provider), member, provider, due_at });
         }
     }
-    insert_queries(tx, request_no, (0, ""), &rows).await?;
-    Ok(rows.len())
-}
-
-/// Inserts queries given as `[number, member index, provider, deadline]`. `round` is the appeal round. For the original
-/// queries it is 0 and `as_of` is empty.
-pub(super) async fn insert_queries(
-    tx: &mut db::Tx,
-    request_no: &str,
-    (round, as_of): (i64, &str),
-    rows: &[Value],
-) -> Result<(), Error> {
-    let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, next_at, attempts, sent_at, answered_at, turn, as_of) \
-               SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), value ->> 2, 'CREATED', '', '', '', CAST(value ->> 3 AS BIGINT), CAST($5 AS BIGINT), 0, 0, 0, CAST($3 AS BIGINT), $4 \
-               FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-    tx.execute(
-        sql,
-        &[Value::Array(rows.to_vec()).to_string().into(), request_no.into(), round.into(), as_of.into(), UNSCHEDULED.into()],
-    )
-    .await?;
-    Ok(())
+    queries::insert(tx, request_no, 0, "", &new).await?;
+    Ok(new.len())
 }
 
 /// Returns the deadline for an answer, in Unix milliseconds.

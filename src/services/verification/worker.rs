@@ -7,19 +7,25 @@ use std::{
 };
 
 use futures_util::{StreamExt, future::join_all, stream};
-use serde_json::{Value, json};
 
 use super::{
-    BAD_ANSWER, NO_AGREEMENT, Provider, REVOKED, Reply, UNAVAILABLE, WRONG_SUBJECT,
+    NO_AGREEMENT, Provider, REVOKED, Reply, UNAVAILABLE,
     answer::{self, AnswerOutcome, refusal},
     due::{self, Query},
-    expire::expire,
-    files, report,
+    files,
+    lane::retry_delay_ms,
+    report,
+    repository::{
+        QueryState,
+        queries::{self, CallResult, MailboxQuery, Outgoing, Selection},
+    },
     storage::VerificationStore,
 };
-use db::{Error, Store};
+use db::Error;
 use errors::{Code, Fault};
-use model::agreements::Agreements;
+use model::{agreements::Agreements, clock, event::DeliveryId};
+
+pub use super::lane::LaneCounts;
 
 /// Providers by their codes.
 pub type Providers = BTreeMap<String, Arc<dyn Provider>>;
@@ -27,9 +33,6 @@ pub type Providers = BTreeMap<String, Arc<dyn Provider>>;
 /// Maximum queries sent to one provider per pass. `IN_FLIGHT` limits how many are concurrent.
 const QUERIES_PER_PASS: i64 = 256;
 const IN_FLIGHT: usize = 32;
-/// Initial retry delay in milliseconds. It doubles with each attempt, up to five minutes.
-const INITIAL_BACKOFF_MS: i64 = 1000;
-const MAX_BACKOFF_MS: i64 = 300_000;
 /// A query that has waited this long behind slow calls is checked again before it is sent.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
 
@@ -42,14 +45,6 @@ pub struct PassSummary {
     pub expired: usize,
     pub cancelled: usize,
     pub reports: usize,
-}
-
-/// Counts of the work done for one provider in one pass.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
-pub struct LaneCounts {
-    pub sent: usize,
-    pub answered: usize,
-    pub refused: usize,
 }
 
 /// Runs one pass at time `now`: reads all providers' folders concurrently, then queries all providers concurrently, then
@@ -141,10 +136,8 @@ async fn send_due_queries(
         let sent = files::send::send(verifications, agreements, code, folder, now).await?;
         return Ok(LaneCounts { sent, ..LaneCounts::default() });
     }
-    // New queries first, in index order, so that only this page is read however long the backlog is.
-    let condition = "q.state IN ('CREATED', 'SENT') AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.state, q.next_at LIMIT $3";
     let (allowed, disallowed): (Vec<Query>, Vec<Query>) =
-        due::ready(verifications, agreements, code, condition, &[now.into(), QUERIES_PER_PASS.into()])
+        due::ready(verifications, agreements, code, Selection::ForCalls { now, limit: QUERIES_PER_PASS })
             .await?
             .defer_undecryptable(verifications, now)
             .await?
@@ -162,7 +155,8 @@ async fn send_due_queries(
         let (provider, store) = (Arc::clone(&provider), verifications.store.clone());
         // Spawn a task, so that answers are stored while other calls are in flight.
         tokio::spawn(async move {
-            let late = started.elapsed() > RECHECK_AFTER && !may_still_send(&store, &query.number).await;
+            let late =
+                started.elapsed() > RECHECK_AFTER && !queries::may_still_send(&store, &query.number).await.unwrap_or(false);
             let reply = match &query.event {
                 Some(_) if late => Reply::Unavailable(Fault::new(REVOKED, "the household has revoked the authorisation")),
                 Some(event) => provider.ask(event).await,
@@ -180,28 +174,21 @@ async fn send_due_queries(
 
 /// Marks queries as sent before sending them, so that a crash resends the same query numbers. Returns the numbers that may
 /// still be sent.
-async fn mark_sent(verifications: &VerificationStore, queries: &[Query], now: i64) -> Result<BTreeSet<String>, Error> {
-    if queries.is_empty() {
+async fn mark_sent(verifications: &VerificationStore, due: &[Query], now: i64) -> Result<BTreeSet<String>, Error> {
+    if due.is_empty() {
         return Ok(BTreeSet::new());
     }
-    let delivery = |query: &Query| query.event.as_ref().and_then(|event| event.deliveryid.as_ref().map(ToString::to_string));
-    let numbers: Vec<Value> = queries.iter().map(|query| json!([query.number, delivery(query).unwrap_or_default()])).collect();
-    // `|| ''`, here and below, makes the planner look up by number instead of using the state index.
-    let sql = "UPDATE verification_query SET state = 'SENT', attempts = attempts + 1, sent_at = $2, next_at = $2, \
-               delivery_id = r.delivery FROM (SELECT value ->> 0 AS number, value ->> 1 AS delivery FROM {rows}) AS r \
-               WHERE query_no = r.number AND (verification_query.state || '') IN ('CREATED', 'SENT') RETURNING query_no";
+    let outgoing: Vec<Outgoing> = due
+        .iter()
+        .map(|query| {
+            let delivery_id = query.event.as_ref().and_then(|event| event.deliveryid.as_ref());
+            Outgoing { number: &query.number, delivery_id: delivery_id.map_or("", DeliveryId::as_str) }
+        })
+        .collect();
     let mut tx = verifications.store.begin().await?;
-    let rows = tx.read(sql, &[Value::Array(numbers).to_string().into(), now.into()]).await?;
-    let marked = rows.iter().map(|row| row.text(0)).collect();
+    let marked = queries::mark_sent(&mut tx, &outgoing, now).await?;
     tx.commit().await?;
     Ok(marked)
-}
-
-/// Returns whether a query is still marked as sent and its authorisation is not revoked.
-async fn may_still_send(store: &Store, number: &str) -> bool {
-    let sql = "SELECT q.query_no FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
-               JOIN authorisation a ON a.no = v.authorisation WHERE q.query_no = $1 AND (q.state || '') = 'SENT' AND a.revoked_at = 0";
-    store.read(sql, &[number.into()]).await.is_ok_and(|rows| !rows.is_empty())
 }
 
 /// Stores the results of a batch of provider replies and updates `counts`.
@@ -213,8 +200,11 @@ async fn apply_replies(
     mut counts: LaneCounts,
 ) -> Result<LaneCounts, Error> {
     let (mut updates, mut numbers, mut values, mut stray) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-    let step = |number: &str, state: &str, fault: Option<Code>, next: i64| {
-        json!([number, state, fault.map(|code| code.to_string()).unwrap_or_default(), next])
+    let step = |number: String, state: Option<QueryState>, fault: Option<Code>, next_at: i64| CallResult {
+        number,
+        state,
+        fault,
+        next_at,
     };
     for (query, reply) in replies {
         match reply {
@@ -222,11 +212,13 @@ async fn apply_replies(
                 numbers.push(query.number);
                 values.push(value);
             }
-            Reply::Acknowledged => updates.push(step(&query.number, "ACKED", None, now)),
-            Reply::Conflict if query.attempts > 0 => updates.push(step(&query.number, "ACKED", None, now)),
-            Reply::Refused(_) | Reply::Conflict => updates.push(step(&query.number, "REFUSED", Some(UNAVAILABLE), now)),
+            Reply::Acknowledged => updates.push(step(query.number, Some(QueryState::Acknowledged), None, now)),
+            Reply::Conflict if query.attempts > 0 => updates.push(step(query.number, Some(QueryState::Acknowledged), None, now)),
+            Reply::Refused(_) | Reply::Conflict => {
+                updates.push(step(query.number, Some(QueryState::Refused), Some(UNAVAILABLE), now))
+            }
             Reply::Unavailable(fault) => {
-                updates.push(step(&query.number, "", Some(fault.code), now + retry_delay_ms(query.attempts)));
+                updates.push(step(query.number, None, Some(fault.code), now + retry_delay_ms(query.attempts)));
             }
         }
     }
@@ -252,20 +244,30 @@ async fn apply_replies(
         answer::record_misdirected(verifications, code, &stray).await?;
     }
     if !updates.is_empty() {
-        // Keep the error code of a rejected answer across a reminder. Otherwise the report would say that the provider never
-        // answered.
-        let sql = "UPDATE verification_query SET state = CASE WHEN r.state = '' THEN verification_query.state ELSE r.state END, \
-                   fault = CASE WHEN verification_query.fault IN ($2, $3) THEN verification_query.fault ELSE r.fault END, \
-                   next_at = r.next_at FROM (SELECT value ->> 0 AS number, value ->> 1 AS state, value ->> 2 AS fault, \
-                   CAST(value ->> 3 AS BIGINT) AS next_at FROM {rows}) AS r WHERE query_no = r.number \
-                   AND (verification_query.state || '') IN ('CREATED', 'SENT')";
-        let args = [Value::Array(updates).to_string().into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
-        verifications.store.write(sql, &args).await?;
+        queries::record_calls(&verifications.store, &updates).await?;
     }
     Ok(counts)
 }
 
-/// Returns the exponential backoff in milliseconds after this many attempts.
-pub fn retry_delay_ms(attempts: i64) -> i64 {
-    INITIAL_BACKOFF_MS.saturating_mul(1 << attempts.clamp(0, 16)).min(MAX_BACKOFF_MS)
+/// Ends overdue queries, so that their reports can be issued without them, and returns how many were ended.
+async fn expire(verifications: &VerificationStore, agreements: &Agreements, now: i64) -> Result<usize, Error> {
+    mark_withheld(verifications, agreements, now).await?;
+    Ok(usize::try_from(queries::expire(&verifications.store, now).await?).unwrap_or_default())
+}
+
+/// Marks overdue mailbox queries that the provider could no longer see, because its agreement expired or was narrowed. The
+/// provider is not blamed for them.
+async fn mark_withheld(verifications: &VerificationStore, agreements: &Agreements, now: i64) -> Result<(), Error> {
+    let (in_mailbox, today) = (queries::overdue_in_mailbox(&verifications.store, now).await?, clock::today());
+    let is_withheld = |query: &&MailboxQuery| {
+        verifications
+            .providers
+            .find(&query.provider)
+            .is_some_and(|source| agreements.excludes_queries(&source.partner, &query.division, today))
+    };
+    let withheld: Vec<&str> = in_mailbox.iter().filter(is_withheld).map(|query| query.number.as_str()).collect();
+    if withheld.is_empty() {
+        return Ok(());
+    }
+    queries::flag_acknowledged(&verifications.store, &withheld, NO_AGREEMENT).await
 }

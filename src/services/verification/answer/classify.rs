@@ -10,6 +10,10 @@ use super::{
 };
 use crate::{
     BAD_ANSWER, SECOND_ANSWER, Subject, WRONG_SUBJECT,
+    repository::{
+        QueryState, RequestState,
+        queries::{self, NewAnswer},
+    },
     storage::{VerificationStore, entry},
 };
 use db::{Error, Tx};
@@ -18,9 +22,9 @@ use ledger::Kind;
 use model::china::keyed_hash::KeyedHash;
 
 /// The stored state of a query before an answer is applied.
-pub(super) struct QueryState {
+pub(super) struct StoredQuery {
     request_no: String,
-    state: String,
+    state: Option<QueryState>,
     subject: Option<Subject>,
     /// The data kinds that the household authorised and the request named.
     kinds: Value,
@@ -38,43 +42,34 @@ pub(super) async fn load_queries(
     tx: &mut Tx,
     provider: &str,
     values: &[Value],
-) -> Result<BTreeMap<String, QueryState>, Error> {
-    // A query withdrawn from a mailbox may have been fetched while the authorisation was valid, so it accepts an answer. A
-    // query that ended unacknowledged before a revocation accepts none, although it keeps its stored state, which a report
-    // has already shown.
-    let sql = "SELECT q.query_no, q.request_no, q.member, CASE WHEN q.state = 'CANCELLED' AND q.acked = 1 THEN 'ACKED' \
-               WHEN q.state IN ('EXPIRED', 'FAILED', 'REFUSED') AND q.acked = 0 \
-               AND (SELECT a.revoked_at FROM authorisation a WHERE a.no = v.authorisation) <> 0 THEN 'CANCELLED' ELSE q.state END, \
-               q.answer, v.members, v.state, v.kinds, \
-               CASE q.as_of WHEN '' THEN v.as_of ELSE q.as_of END, q.fault FROM verification_query q \
-               JOIN verification v ON v.request_no = q.request_no \
-               WHERE q.provider = $2 AND q.query_no IN (SELECT value ->> 0 FROM {rows})";
-    let numbers: Vec<Value> = values.iter().map(|value| json!([value["query_no"].as_str().unwrap_or_default()])).collect();
-    let mut queries = BTreeMap::new();
-    for row in tx.read(sql, &[Value::Array(numbers).to_string().into(), provider.into()]).await? {
-        let closed = row.text(6) == "CLOSED";
-        let mut subjects: Vec<Subject> = if closed { Vec::new() } else { verifications.open(&row.text(5))? };
-        let member_index = usize::try_from(row.int(2)).ok().filter(|member| *member < subjects.len());
-        let kinds = serde_json::from_str::<Value>(&row.text(7)).unwrap_or_default()["kinds"].clone();
-        let answer = if row.text(4).is_empty() { None } else { Some(stored::open(verifications, row.str(4), &kinds)?) };
-        let query = QueryState {
-            request_no: row.text(1),
+) -> Result<BTreeMap<String, StoredQuery>, Error> {
+    let numbers: Vec<&str> = values.iter().map(|value| value["query_no"].as_str().unwrap_or_default()).collect();
+    let mut by_number = BTreeMap::new();
+    for target in queries::answer_targets(tx, provider, &numbers).await? {
+        let closed = target.request_state == Some(RequestState::Closed);
+        let mut subjects: Vec<Subject> = if closed { Vec::new() } else { verifications.open(&target.encrypted_members)? };
+        let member_index = usize::try_from(target.member).ok().filter(|member| *member < subjects.len());
+        let kinds = serde_json::from_str::<Value>(&target.kinds).unwrap_or_default()["kinds"].clone();
+        let sealed = target.encrypted_answer;
+        let answer = if sealed.is_empty() { None } else { Some(stored::open(verifications, &sealed, &kinds)?) };
+        let query = StoredQuery {
+            request_no: target.request_no,
             kinds,
-            as_of: row.text(8),
+            as_of: target.as_of,
             subject: member_index.map(|member| subjects.swap_remove(member)),
             answer,
-            sealed: row.text(4),
-            has_fault: !row.text(9).is_empty(),
-            state: if closed { "CANCELLED".to_owned() } else { row.text(3) },
+            sealed,
+            has_fault: target.has_fault,
+            state: if closed { Some(QueryState::Cancelled) } else { target.state },
         };
-        queries.insert(row.text(0), query);
+        by_number.insert(target.number, query);
     }
-    Ok(queries)
+    Ok(by_number)
 }
 
 /// Parses an answer and checks that it is acceptable for this query.
-fn validate_answer(query: &QueryState, value: &Value, provider_kinds: &[String], may_correct: bool) -> Result<Answer, Fault> {
-    if query.state == "CANCELLED" {
+fn validate_answer(query: &StoredQuery, value: &Value, provider_kinds: &[String], may_correct: bool) -> Result<Answer, Fault> {
+    if query.state == Some(QueryState::Cancelled) {
         // Keep the message short enough for a line of an `.ERR` file.
         return Err(Fault::new(BAD_ANSWER, "the query is cancelled or closed").at_pointer("/query_no"));
     }
@@ -94,7 +89,10 @@ fn validate_answer(query: &QueryState, value: &Value, provider_kinds: &[String],
     }
     // An answer without a time inherits the previous time, so that older answers are still rejected.
     answer.answered_at = answer.answered_at.or(newest);
-    if !may_correct && query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|previous| !previous.agrees(&answer)) {
+    if !may_correct
+        && query.state == Some(QueryState::Answered)
+        && query.answer.as_ref().is_some_and(|previous| !previous.agrees(&answer))
+    {
         let fault = Fault::new(SECOND_ANSWER, "this query has another answer, which may be newer");
         return Err(fault.at_pointer("/query_no").expected("to correct, a new .RSP named as the .REQ"));
     }
@@ -106,7 +104,7 @@ pub(super) fn classify_answer(
     verifications: &VerificationStore,
     work: &mut PendingWrites,
     provider: &str,
-    query: &mut QueryState,
+    query: &mut StoredQuery,
     number: &str,
     value: &Value,
     may_correct: bool,
@@ -123,32 +121,41 @@ pub(super) fn classify_answer(
             return AnswerOutcome::Refused(fault);
         }
     };
-    if query.state == "ANSWERED" && query.answer.as_ref().is_some_and(|previous| previous.agrees(&answer)) {
+    if query.state == Some(QueryState::Answered) && query.answer.as_ref().is_some_and(|previous| previous.agrees(&answer)) {
         // Store the later time, because the repeat may retract an answer that is still in transit and must then count as
         // older.
         if answer.answered_at > query.answer.as_ref().and_then(|previous| previous.answered_at) {
-            work.repeated.retain(|row| row[0] != number);
-            work.repeated.push(json!([number, verifications.seal(&answer), query.sealed]));
+            work.repeated.retain(|earlier| earlier.number != number);
+            work.repeated.push(new_answer(verifications, query, number, &answer));
             query.answer = Some(answer);
         }
         if query.has_fault && may_correct {
-            work.upheld.push(json!([number]));
+            work.upheld.push(number.to_owned());
         }
         return AnswerOutcome::Duplicate;
     }
-    let corrects = query.state == "ANSWERED";
+    let corrects = query.state == Some(QueryState::Answered);
     // If a batch has two answers to one query, the last wins.
-    work.answered.retain(|row| row[0] != number);
-    work.answered.push(json!([number, answer.outcome, verifications.seal(&answer), query.sealed]));
+    work.answered.retain(|earlier| earlier.number != number);
+    work.answered.push(new_answer(verifications, query, number, &answer));
     let requests = if corrects { &mut work.corrected } else { &mut work.requests };
-    requests.push(json!([query.request_no]));
+    requests.push(query.request_no.clone());
     let body = json!({ "request": query.request_no, "provider": provider, "outcome": answer.outcome,
-        "late": query.state == "EXPIRED", "corrects": corrects });
+        "late": query.state == Some(QueryState::Expired), "corrects": corrects });
     work.rows.push(entry(Kind::Answered, number, body));
-    "ANSWERED".clone_into(&mut query.state);
+    query.state = Some(QueryState::Answered);
     query.answer = Some(answer);
     let request_no = query.request_no.clone();
     if corrects { AnswerOutcome::Corrected { request_no } } else { AnswerOutcome::New { request_no } }
+}
+
+fn new_answer(verifications: &VerificationStore, query: &StoredQuery, number: &str, answer: &Answer) -> NewAnswer {
+    NewAnswer {
+        number: number.to_owned(),
+        outcome: answer.outcome.clone(),
+        encrypted: verifications.seal(answer),
+        replaces: query.sealed.clone(),
+    }
 }
 
 /// Returns a keyed hash that identifies an answer without storing its content.

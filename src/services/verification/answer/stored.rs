@@ -1,6 +1,6 @@
 //! Loads a stored answer and normalizes it to the current format.
 //!
-//! The released version stored codes and amounts as the bank wrote them, including data that was not requested. Without
+//! Format 1 stored codes and amounts as the bank wrote them, including data that was not requested. Without
 //! normalization, a repeated answer would look like a correction, and a joint account would count twice.
 
 use serde_json::{Value, json};

@@ -1,12 +1,17 @@
 //! Writes accepted and rejected answers to the database in one transaction.
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::{
     SECOND_ANSWER,
+    repository::{
+        answers,
+        queries::{self, NewAnswer, NewRejection, QueryFault},
+        requests,
+    },
     storage::{VerificationStore, entry},
 };
-use db::{Arg, Error, Tx};
+use db::{Error, Tx};
 use errors::Fault;
 use ledger::{Entry, Kind};
 use model::clock;
@@ -22,16 +27,16 @@ pub(super) struct RejectedAnswer {
 /// The changes that a batch of answers writes in one transaction.
 #[derive(Default)]
 pub(super) struct PendingWrites {
-    /// New and corrected answers: query number, outcome, encrypted answer and the encrypted answer that it replaces.
-    pub answered: Vec<Value>,
-    /// Repeats with a later time: query number, encrypted answer and the encrypted earlier answer with the same content.
-    pub repeated: Vec<Value>,
+    /// New and corrected answers.
+    pub answered: Vec<NewAnswer>,
+    /// Repeats of stored answers, with a later time.
+    pub repeated: Vec<NewAnswer>,
     pub rejected: Vec<RejectedAnswer>,
     /// Queries whose stored answer was sent again after a correction was rejected.
-    pub upheld: Vec<Value>,
+    pub upheld: Vec<String>,
     /// Requests that gained an answer. `corrected` has the requests with a corrected answer.
-    pub requests: Vec<Value>,
-    pub corrected: Vec<Value>,
+    pub requests: Vec<String>,
+    pub corrected: Vec<String>,
     pub rows: Vec<Entry>,
 }
 
@@ -39,10 +44,6 @@ impl PendingWrites {
     pub fn is_empty(&self) -> bool {
         self.answered.is_empty() && self.repeated.is_empty() && self.rejected.is_empty() && self.upheld.is_empty()
     }
-}
-
-fn rows(rows: &[Value]) -> Arg {
-    Value::Array(rows.to_vec()).to_string().into()
 }
 
 pub(super) async fn write(
@@ -59,14 +60,10 @@ pub(super) async fn write(
         store_answers(tx, &work.answered, clock::millis()).await?;
     }
     if !work.repeated.is_empty() {
-        let sql = "UPDATE verification_query SET answer = r.sealed \
-                   FROM (SELECT value ->> 0 AS number, value ->> 1 AS sealed, value ->> 2 AS earlier FROM {rows}) AS r \
-                   WHERE query_no = r.number AND verification_query.answer = r.earlier AND r.earlier <> ''";
-        tx.execute(sql, &[rows(&work.repeated)]).await?;
+        queries::store_repeats(tx, &work.repeated).await?;
     }
     if !work.upheld.is_empty() {
-        let sql = "UPDATE verification_query SET fault = '' WHERE query_no IN (SELECT value ->> 0 FROM {rows})";
-        tx.execute(sql, &[rows(&work.upheld)]).await?;
+        queries::clear_faults(tx, &work.upheld).await?;
     }
     let mut entries = work.rows;
     if !work.rejected.is_empty() {
@@ -78,18 +75,11 @@ pub(super) async fn write(
     reopen(tx, &work.requests, &work.corrected).await
 }
 
-async fn store_answers(tx: &mut Tx, answered: &[Value], now: i64) -> Result<(), Error> {
-    let sql = "INSERT INTO verification_earlier (query_no, outcome, answer, answered_at, replaced_at) \
-               SELECT query_no, outcome, answer, answered_at, CAST($2 AS BIGINT) FROM verification_query \
-               WHERE answer <> '' AND query_no IN (SELECT value ->> 0 FROM {rows})";
-    if answered.iter().any(|row| row[3] != "") {
-        tx.execute(sql, &[rows(answered), now.into()]).await?;
+async fn store_answers(tx: &mut Tx, answered: &[NewAnswer], now: i64) -> Result<(), Error> {
+    if answered.iter().any(|answer| !answer.replaces.is_empty()) {
+        answers::keep_replaced(tx, answered, now).await?;
     }
-    let sql = "UPDATE verification_query SET state = 'ANSWERED', outcome = r.outcome, answer = r.sealed, fault = '', answered_at = $2 \
-               FROM (SELECT value ->> 0 AS number, value ->> 1 AS outcome, value ->> 2 AS sealed, value ->> 3 AS earlier FROM {rows}) AS r \
-               WHERE query_no = r.number AND verification_query.answer = r.earlier \
-               AND (verification_query.state <> 'CANCELLED' OR verification_query.acked = 1)";
-    let touched = tx.execute(sql, &[rows(answered), now.into()]).await?;
+    let touched = queries::store_answers(tx, answered, now).await?;
     // On a conflict, the caller retries against the current state.
     if touched == answered.len() as u64 {
         Ok(())
@@ -106,23 +96,20 @@ async fn store_rejections(
     rejected: &[RejectedAnswer],
     notified_at: i64,
 ) -> Result<Vec<Entry>, Error> {
-    let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let line = |one: &RejectedAnswer| {
-        let fault = &one.fault;
-        json!([one.number, one.digest, fault.code, text(&fault.place.pointer), text(&fault.expected)])
-    };
-    let lines: Vec<Value> = rejected.iter().map(line).collect();
-    let sql = "INSERT INTO verification_refusal (query_no, digest, provider, code, pointer, expected, at, told_at, tries, next_at) \
-               SELECT value ->> 0, value ->> 1, $2, value ->> 2, value ->> 3, value ->> 4, CAST($3 AS BIGINT), CAST($4 AS BIGINT), 0, 0 \
-               FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING query_no, code";
-    let inserted = tx.read(sql, &[rows(&lines), provider.into(), clock::millis().into(), notified_at.into()]).await?;
-    let sql = "UPDATE verification_query SET fault = r.code, \
-               state = CASE WHEN verification_query.state IN ('CREATED', 'SENT') THEN 'ACKED' ELSE verification_query.state END \
-               FROM (SELECT value ->> 0 AS number, value ->> 2 AS code FROM {rows}) AS r WHERE query_no = r.number \
-               AND COALESCE(verification_query.state NOT IN ('ANSWERED', 'CANCELLED'), FALSE)";
-    tx.execute(sql, &[rows(&lines)]).await?;
+    let rejections: Vec<NewRejection> = rejected
+        .iter()
+        .map(|RejectedAnswer { number, digest, fault }| NewRejection {
+            number,
+            digest,
+            code: fault.code,
+            pointer: fault.place.pointer.as_deref().unwrap_or_default(),
+            expected: fault.expected.as_deref().unwrap_or_default(),
+        })
+        .collect();
+    let inserted = answers::insert_rejections(tx, provider, &rejections, notified_at).await?;
+    queries::flag_unanswered(tx, &rejections).await?;
     flag_rejected_corrections(tx, &inserted).await?;
-    let to_entry = |row: &db::Row| entry(Kind::Refused, &row.text(0), json!({ "provider": provider, "code": row.text(1) }));
+    let to_entry = |fault: &QueryFault| entry(Kind::Refused, &fault.number, json!({ "provider": provider, "code": fault.code }));
     Ok(inserted.iter().map(to_entry).collect())
 }
 
@@ -130,16 +117,11 @@ async fn store_rejections(
 /// maker must know that the provider tried to change it.
 ///
 /// `inserted` has the query number and code of each new rejection. Answers rejected for being older are ignored.
-async fn flag_rejected_corrections(tx: &mut Tx, inserted: &[db::Row]) -> Result<(), Error> {
+async fn flag_rejected_corrections(tx: &mut Tx, inserted: &[QueryFault]) -> Result<(), Error> {
     let older = SECOND_ANSWER.to_string();
-    let flagged: Vec<Value> =
-        inserted.iter().filter(|row| row.text(1) != older).map(|row| json!([row.text(0), row.text(1)])).collect();
-    // Skip closed requests: they have no answers and reject even an identical answer.
-    let sql = "UPDATE verification_query SET fault = r.code \
-               FROM (SELECT value ->> 0 AS number, value ->> 1 AS code FROM {rows}) AS r WHERE query_no = r.number \
-               AND verification_query.answer <> ''";
+    let flagged: Vec<&QueryFault> = inserted.iter().filter(|fault| fault.code != older).collect();
     if !flagged.is_empty() {
-        tx.execute(sql, &[rows(&flagged)]).await?;
+        queries::flag_answered(tx, &flagged).await?;
     }
     Ok(())
 }
@@ -148,17 +130,13 @@ async fn flag_rejected_corrections(tx: &mut Tx, inserted: &[db::Row]) -> Result<
 ///
 /// Call this only while holding the ledger lock. A concurrent report without the answer has then either been issued or is
 /// waiting for the lock.
-async fn reopen(tx: &mut Tx, requests: &[Value], corrected: &[Value]) -> Result<(), Error> {
-    let sql = "UPDATE verification SET state = CASE state WHEN 'REPORTED' THEN 'OPEN' ELSE state END \
-               WHERE (state || '') IN ('REPORTED', 'CLOSED') AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING state";
+async fn reopen(tx: &mut Tx, answered: &[String], corrected: &[String]) -> Result<(), Error> {
     // If the request was closed since it was read, nothing would ever erase this answer.
-    if !requests.is_empty() && tx.read(sql, &[rows(requests)]).await?.iter().any(|row| row.str(0) == "CLOSED") {
+    if !answered.is_empty() && requests::reopen_for_late_answers(tx, answered).await? {
         return Err(Error::Conflict("the request was closed".to_owned()));
     }
-    let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE COALESCE(version > 0 AND state IN ('OPEN', 'REPORTED'), FALSE) \
-               AND request_no IN (SELECT value ->> 0 FROM {rows})";
     if !corrected.is_empty() {
-        tx.execute(sql, &[rows(corrected)]).await?;
+        requests::reopen_for_corrections(tx, corrected).await?;
     }
     Ok(())
 }

@@ -8,13 +8,13 @@ use super::{
 };
 use crate::{
     SECOND_ANSWER,
+    lane::LaneCounts,
+    repository::{FileState, files, queries},
     storage::{VerificationStore, entry},
-    worker::LaneCounts,
 };
-use db::{Arg, Error, sealed::UNDECRYPTABLE};
+use db::{Error, sealed::UNDECRYPTABLE};
 use errors::Fault;
 use ledger::Kind;
-use model::clock;
 
 /// Maximum number of uploads of a request file that the bank reports as damaged.
 const MAX_UPLOADS: i64 = 5;
@@ -108,7 +108,7 @@ impl InboundFile<'_> {
         }
         // An error about the resent file has identical bytes, and this may be that error. Resend to be safe.
         if extension == "ERR" && self.is_about_damage().unwrap_or(false) {
-            self.set_request_file_state("MADE", &["PUT"]).await?;
+            self.set_request_file_state(FileState::Pending, &[FileState::Uploaded]).await?;
         }
         Ok(self.report_superseded(answered).await)
     }
@@ -142,7 +142,11 @@ impl InboundFile<'_> {
                 Ok(rows) => {
                     let received = self.received();
                     let answered = if was_rejected { received.apply_again(&rows).await? } else { received.apply(&rows).await? };
-                    self.set_request_file_state("ANSWERED", &["MADE", "PUT", "ACKED"]).await?;
+                    self.set_request_file_state(
+                        FileState::Answered,
+                        &[FileState::Pending, FileState::Uploaded, FileState::Acknowledged],
+                    )
+                    .await?;
                     counts = (answered.accepted, answered.refused.len());
                     if !answered.refused.is_empty() && !self.upload_errors(&answered.refused).await {
                         // The next pass reads the file again and treats the accepted answers as duplicates.
@@ -195,10 +199,8 @@ impl InboundFile<'_> {
             return Ok(Err(fault));
         }
         // `MADE` covers a crash between uploading the file and recording the upload.
-        self.set_request_file_state("ACKED", &["MADE", "PUT"]).await?;
-        let sql =
-            "UPDATE verification_query SET state = 'ACKED' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'SENT', FALSE)";
-        self.verifications.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
+        self.set_request_file_state(FileState::Acknowledged, &[FileState::Pending, FileState::Uploaded]).await?;
+        queries::acknowledge_file(&self.verifications.store, self.bank, &self.name.stem()).await?;
         Ok(Ok(()))
     }
 
@@ -209,37 +211,23 @@ impl InboundFile<'_> {
             Ok(damaged) => damaged,
             Err(fault) => return Ok(Err(fault.in_file(self.file))),
         };
-        // Include `MADE`, because the same rejection is read again after a crash or database failure. It is counted only
-        // once.
-        let sql = "UPDATE verification_file SET state = 'MADE', next_at = $2, \
-                   refusals = refusals + CASE state WHEN 'MADE' THEN 0 ELSE 1 END \
-                   WHERE name = $1 AND (state = 'MADE' OR (state IN ('PUT', 'ACKED') AND refusals + 1 < $3))";
-        let args: [Arg; 3] = [self.name.stem().into(), self.now.into(), MAX_UPLOADS.into()];
-        if is_damaged && self.verifications.store.write(sql, &args).await? == 1 {
+        let (store, stem) = (&self.verifications.store, self.name.stem());
+        if is_damaged && files::schedule_reupload(store, &stem, self.now, MAX_UPLOADS).await? {
             // Resend the queries with the same numbers, even if they were acknowledged.
-            let sql = "UPDATE verification_query SET state = 'SENT' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'ACKED', FALSE)";
-            self.verifications.store.write(sql, &[self.bank.into(), self.name.stem().into()]).await?;
+            queries::unacknowledge_file(store, self.bank, &stem).await?;
             return Ok(Ok(()));
         }
-        self.set_request_file_state("REFUSED", &["MADE", "PUT", "ACKED"]).await?;
-        // Skip a file that has been answered since, because the rejection refers to an earlier, damaged copy. A bank that
-        // rejects a reminder already has the query, like an API that returns 409.
-        let sql = "UPDATE verification_query SET state = CASE WHEN attempts > 1 THEN 'ACKED' ELSE 'REFUSED' END, \
-                   fault = CASE WHEN attempts > 1 THEN fault ELSE $3 END WHERE provider = $1 AND file = $2 AND state IN ('SENT', 'ACKED') \
-                   AND EXISTS (SELECT 1 FROM verification_file f WHERE f.name = $2 AND f.state = 'REFUSED')";
-        let args: [Arg; 3] = [self.bank.into(), self.name.stem().into(), FILE_REFUSED.to_string().into()];
-        if self.verifications.store.write(sql, &args).await? > 0 {
-            tracing::error!(code = %FILE_REFUSED, file = self.name.stem().as_str(), "a bank rejected a request file");
+        self.set_request_file_state(FileState::Refused, &[FileState::Pending, FileState::Uploaded, FileState::Acknowledged])
+            .await?;
+        if queries::refuse_file(store, self.bank, &stem, FILE_REFUSED).await? > 0 {
+            tracing::error!(code = %FILE_REFUSED, file = stem.as_str(), "a bank rejected a request file");
         }
         Ok(Ok(()))
     }
 
     /// Moves the matching request file to `state` if it is in one of the states `from`.
-    async fn set_request_file_state(&self, state: &str, from: &[&str]) -> Result<(), Error> {
-        let from = from.iter().map(|state| format!("'{state}'")).collect::<Vec<_>>().join(", ");
-        let sql = format!("UPDATE verification_file SET state = $2 WHERE name = $1 AND state IN ({from})");
-        self.verifications.store.write(&sql, &[self.name.stem().into(), state.into()]).await?;
-        Ok(())
+    async fn set_request_file_state(&self, state: FileState, from: &[FileState]) -> Result<(), Error> {
+        files::set_state(&self.verifications.store, &self.name.stem(), state, from).await
     }
 
     /// Deletes the file from the folder and returns whether that succeeded. The next pass retries after a failure.
@@ -247,8 +235,7 @@ impl InboundFile<'_> {
         if extension != "RSP" {
             // The next `.ACK` or `.ERR` for this request file has identical bytes but refers to the next upload. Forget this
             // file before deleting it, because nothing would retry that afterwards.
-            let sql = "DELETE FROM verification_file_seen WHERE provider = $1 AND name = $2 AND digest = $3";
-            self.verifications.store.write(sql, &[self.bank.into(), self.file.into(), self.digest().into()]).await?;
+            files::forget_received(&self.verifications.store, self.received().key()).await?;
         }
         if let Err(fault) = self.folder.remove(self.file, self.bytes).await {
             tracing::warn!(code = %fault.code, "cannot delete a bank's file, retrying later");
@@ -281,18 +268,11 @@ impl InboundFile<'_> {
     /// Reports an unusable file to the bank, the ledger and the log, once per content.
     async fn reject_file(&self, extension: &str, fault: &Fault) -> Result<(), Error> {
         let code = fault.code.to_string();
-        if !self.upload_errors(&[(code.clone(), answer_lines::error_for_extension(extension, fault))]).await {
+        if !self.upload_errors(&[(code, answer_lines::error_for_extension(extension, fault))]).await {
             return Ok(());
         }
         let mut tx = self.verifications.store.begin().await?;
-        // Update an existing row: during a change of the bank's key, answers may have been waiting in the file, or a
-        // signature error may have hidden another error.
-        let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, at) VALUES ($1, $2, $3, $4, $5) \
-                   ON CONFLICT (provider, name, digest) DO UPDATE SET fault = excluded.fault, waiting = '' \
-                   WHERE verification_file_seen.waiting <> '' OR verification_file_seen.fault NOT IN ('', excluded.fault)";
-        let args: [Arg; 5] =
-            [self.bank.into(), self.file.into(), self.digest().into(), code.as_str().into(), clock::millis().into()];
-        if tx.execute(sql, &args).await? == 1 {
+        if files::mark_rejected(&mut tx, self.received().key(), fault.code).await? {
             let body = serde_json::json!({ "provider": self.bank, "code": fault.code });
             self.verifications.append_to_ledger(&mut tx, vec![entry(Kind::Refused, self.file, body)]).await?;
             tx.commit().await?;

@@ -1,16 +1,21 @@
 //! Creates request files from due queries, uploads them to the bank's folder, and resends files that arrived damaged.
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{BatchFileName, DropBox, FILE_FORM, line, pack, query_fields};
 use crate::{
-    BAD_ANSWER, NO_AGREEMENT, WRONG_SUBJECT,
-    due::{self, Query, UNSCHEDULED},
+    NO_AGREEMENT,
+    due::{self, Query},
+    lane::retry_delay_ms,
+    repository::{
+        FileState,
+        files::{self, NewFile},
+        queries::{self, Selection},
+    },
     request,
     storage::VerificationStore,
-    worker,
 };
-use db::{Arg, Error};
+use db::Error;
 use errors::Fault;
 use model::{agreements::Agreements, clock};
 
@@ -32,33 +37,30 @@ pub async fn send(
     remind(verifications, bank, now).await?;
     migrate_from_calls(verifications, bank).await?;
     create_request_file(verifications, agreements, bank, folder.form(), now).await?;
-    let sql = "SELECT name, tries, day, seq FROM verification_file WHERE provider = $1 AND state = 'MADE' AND next_at <= $2 ORDER BY day, seq LIMIT 16";
     let mut sent = 0;
-    for row in verifications.store.read(sql, &[bank.into(), now.into()]).await? {
-        let name = BatchFileName { bank: bank.to_owned(), day: row.text(2), seq: row.int(3) };
+    for file in files::due_for_upload(&verifications.store, bank, now).await? {
+        let name = BatchFileName { bank: bank.to_owned(), day: file.day, seq: file.seq };
         // Check again, because an authorisation may have been revoked since the file was created.
-        let condition = "q.file = $2 AND COALESCE(q.state = 'SENT', FALSE) AND q.due_at > $3 ORDER BY q.query_no";
-        let queries = due::ready(verifications, agreements, bank, condition, &[row.text(0).into(), now.into()]).await?;
+        let queries = due::ready(verifications, agreements, bank, Selection::InFile { file: &file.name, now }).await?;
         let uploaded = match queries.require_all() {
             Ok(queries) => {
-                upload_request_file(folder, &name, &records_still_allowed(verifications, row.str(0), queries).await?).await
+                upload_request_file(folder, &name, &records_still_allowed(verifications, &file.name, queries).await?).await
             }
             Err(error) => Err(error.fault()),
         };
         sent += uploaded.as_ref().unwrap_or(&0);
         let (state, next) = match uploaded {
-            Ok(0) => ("VOID", now),
+            Ok(0) => (FileState::Void, now),
             Ok(_) => {
-                clear_send_errors(verifications, row.str(0)).await?;
-                ("PUT", now)
+                queries::clear_send_errors(&verifications.store, &file.name).await?;
+                (FileState::Uploaded, now)
             }
             Err(fault) => {
                 tracing::warn!(code = %fault.code, "cannot upload a request file, retrying later");
-                ("MADE", now + worker::retry_delay_ms(row.int(1)))
+                (FileState::Pending, now + retry_delay_ms(file.attempts))
             }
         };
-        let sql = "UPDATE verification_file SET state = $2, tries = tries + 1, next_at = $3 WHERE name = $1 AND state = 'MADE'";
-        verifications.store.write(sql, &[row.text(0).into(), state.into(), next.into()]).await?;
+        files::record_attempt(&verifications.store, &file.name, state, next).await?;
     }
     Ok(sent)
 }
@@ -68,24 +70,10 @@ pub async fn send(
 /// They are found by `next_at`, which a call always sets. It is also cleared on queries already in a file, which have it from
 /// a delay or reminder, so that later passes do not read them again.
 async fn migrate_from_calls(verifications: &VerificationStore, bank: &str) -> Result<(), Error> {
-    let sql = "SELECT query_no FROM verification_query WHERE state = 'SENT' AND provider = $1 AND next_at > $3 \
-               ORDER BY next_at LIMIT $2";
-    let rows = verifications.store.read(sql, &[bank.into(), MAX_QUERIES_PER_FILE.into(), UNSCHEDULED.into()]).await?;
-    let numbers: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
+    let numbers = queries::scheduled_for_retry(&verifications.store, bank, MAX_QUERIES_PER_FILE).await?;
     if !numbers.is_empty() {
-        let sql = "UPDATE verification_query SET state = CASE file WHEN '' THEN 'CREATED' ELSE state END, next_at = $2 \
-                   WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'SENT'";
-        verifications.store.write(sql, &[Arg::rows(&numbers), UNSCHEDULED.into()]).await?;
+        queries::move_to_files(&verifications.store, &numbers).await?;
     }
-    Ok(())
-}
-
-/// Clears earlier send errors from the queries of an uploaded file. Otherwise a report would give them as the reason why the
-/// bank did not answer.
-async fn clear_send_errors(verifications: &VerificationStore, file: &str) -> Result<(), Error> {
-    let sql = "UPDATE verification_query SET fault = '' WHERE file = $1 AND (state || '') = 'SENT' AND fault NOT IN ('', $2, $3)";
-    let args: [Arg; 3] = [file.into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()];
-    verifications.store.write(sql, &args).await?;
     Ok(())
 }
 
@@ -97,8 +85,7 @@ pub(crate) async fn create_request_file(
     form: line::LineFormat,
     now: i64,
 ) -> Result<(), Error> {
-    let condition = "q.state = 'CREATED' AND q.file = '' AND q.next_at <= $2 AND q.due_at > $2 ORDER BY q.query_no LIMIT $3";
-    let queries = due::ready(verifications, agreements, bank, condition, &[now.into(), MAX_QUERIES_PER_FILE.into()])
+    let queries = due::ready(verifications, agreements, bank, Selection::ForNewFile { now, limit: MAX_QUERIES_PER_FILE })
         .await?
         .defer_undecryptable(verifications, now)
         .await?;
@@ -110,24 +97,19 @@ pub(crate) async fn create_request_file(
     if queries.iter().any(|query| query.attempts > 0 && query.event.is_some()) {
         queries.retain(|query| query.attempts > 0);
     }
-    let numbers = |bad: bool| -> Vec<Value> {
-        queries.iter().filter(|query| query.event.is_none() == bad).map(|query| json!([query.number])).collect()
+    let numbers = |bad: bool| -> Vec<&str> {
+        queries.iter().filter(|query| query.event.is_none() == bad).map(|query| query.number.as_str()).collect()
     };
     let (good, bad) = (numbers(false), numbers(true));
     if !bad.is_empty() {
-        let sql = "UPDATE verification_query SET fault = $2, next_at = $3 \
-                   WHERE (state || '') = 'CREATED' AND query_no IN (SELECT value ->> 0 FROM {rows})";
-        let args: [Arg; 3] =
-            [Value::Array(bad).to_string().into(), NO_AGREEMENT.to_string().into(), (now + worker::retry_delay_ms(9)).into()];
-        verifications.store.write(sql, &args).await?;
+        queries::postpone_unsent(&verifications.store, &bad, NO_AGREEMENT, now + retry_delay_ms(9)).await?;
     }
     if good.is_empty() {
         return Ok(());
     }
     let day = clock::today_in_digits();
     let mut tx = verifications.store.begin().await?;
-    let sql = "SELECT COALESCE(MAX(seq), 0) + 1 FROM verification_file WHERE provider = $1 AND day = $2";
-    let seq = tx.read(sql, &[bank.into(), day.as_str().into()]).await?.first().map_or(1, |row| row.int(0));
+    let seq = files::next_number(&mut tx, bank, &day).await?;
     let seq = db::restored::number(&mut tx, &day, seq).await?;
     let is_fixed = form == line::LineFormat::Fixed;
     // Such a file could never be uploaded, and would hold its queries until they expire.
@@ -138,19 +120,12 @@ pub(crate) async fn create_request_file(
         tracing::warn!(code = %FILE_FORM, "a bank has reached its daily file limit, so further queries wait until tomorrow");
     }
     let name = BatchFileName { bank: bank.to_owned(), day: day.clone(), seq }.stem();
-    // Combine both columns in one condition. With two, PostgreSQL estimates a single row and compares every waiting query
-    // with the whole file.
-    let sql = "UPDATE verification_query SET state = 'SENT', file = $2, attempts = attempts + 1, sent_at = $3 \
-               WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '/' || file) = 'CREATED/'";
-    let touched = tx.execute(sql, &[Value::Array(good).to_string().into(), name.as_str().into(), now.into()]).await?;
+    let touched = queries::assign_to_file(&mut tx, &good, &name, now).await?;
     if touched == 0 {
         return Ok(());
     }
-    let sql = "INSERT INTO verification_file (name, provider, day, seq, state, queries, tries, next_at, remind_at, at) VALUES ($1, $2, $3, $4, 'MADE', $5, 0, 0, $6, $7)";
-    let count = i64::try_from(touched).unwrap_or_default();
     let remind_at = request::after_workdays(REMINDER_WORKDAYS, clock::today(), now);
-    let args: [Arg; 7] = [name.as_str().into(), bank.into(), day.into(), seq.into(), count.into(), remind_at.into(), now.into()];
-    tx.execute(sql, &args).await?;
+    files::insert(&mut tx, NewFile { name: &name, provider: bank, day: &day, seq, queries: touched, remind_at }, now).await?;
     tx.commit().await
 }
 
@@ -159,10 +134,8 @@ async fn fail(verifications: &VerificationStore, queries: &[Query]) -> Result<()
     if queries.is_empty() {
         return Ok(());
     }
-    let numbers: Vec<Value> = queries.iter().map(|query| json!([query.number])).collect();
-    let sql = "UPDATE verification_query SET state = 'FAILED', fault = $2 \
-               WHERE (state || '') = 'CREATED' AND query_no IN (SELECT value ->> 0 FROM {rows})";
-    verifications.store.write(sql, &[Value::Array(numbers).to_string().into(), FILE_FORM.to_string().into()]).await?;
+    let numbers: Vec<&str> = queries.iter().map(|query| query.number.as_str()).collect();
+    queries::fail_unsent(&verifications.store, &numbers, FILE_FORM).await?;
     tracing::warn!(code = %FILE_FORM, "a query cannot be encoded in its bank's file format");
     Ok(())
 }
@@ -174,19 +147,13 @@ fn query_line(form: line::LineFormat, record: &Value) -> Result<Vec<u8>, Fault> 
 
 /// Requeues unanswered queries for a new file before they expire. Each is repeated once, with the same query number.
 async fn remind(verifications: &VerificationStore, bank: &str, now: i64) -> Result<(), Error> {
-    let sql = "SELECT name FROM verification_file WHERE provider = $1 AND remind_at > 0 AND remind_at <= $2 AND state IN ('PUT', 'ACKED', 'ANSWERED')";
-    let files = verifications.store.read(sql, &[bank.into(), now.into()]).await?;
-    if files.is_empty() {
+    let names = files::due_for_reminder(&verifications.store, bank, now).await?;
+    if names.is_empty() {
         return Ok(());
     }
-    let names = Value::Array(files.iter().map(|row| json!([row.text(0)])).collect()).to_string();
     let mut tx = verifications.store.begin().await?;
-    let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $4, \
-               acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END WHERE provider = $2 AND state IN ('SENT', 'ACKED') \
-               AND attempts = 1 AND due_at > $3 AND file IN (SELECT value ->> 0 FROM {rows})";
-    let open = tx.execute(sql, &[names.as_str().into(), bank.into(), now.into(), UNSCHEDULED.into()]).await?;
-    let sql = "UPDATE verification_file SET remind_at = 0 WHERE name IN (SELECT value ->> 0 FROM {rows})";
-    tx.execute(sql, &[names.into()]).await?;
+    let open = queries::requeue_from_files(&mut tx, bank, &names, now).await?;
+    files::clear_reminders(&mut tx, &names).await?;
     tx.commit().await?;
     if open > 0 {
         tracing::warn!("reminding a bank of its unanswered queries");
@@ -197,12 +164,9 @@ async fn remind(verifications: &VerificationStore, bank: &str, now: i64) -> Resu
 /// Returns the records of a file that may still be sent. A query whose agreement has ended since is removed from the file and
 /// requeued.
 async fn records_still_allowed(verifications: &VerificationStore, file: &str, queries: Vec<Query>) -> Result<Vec<Value>, Error> {
-    let ended: Vec<String> = queries.iter().filter(|query| query.event.is_none()).map(|query| query.number.clone()).collect();
+    let ended: Vec<&str> = queries.iter().filter(|query| query.event.is_none()).map(|query| query.number.as_str()).collect();
     if !ended.is_empty() {
-        let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $3, attempts = attempts - 1, \
-                   sent_at = CASE attempts WHEN 1 THEN 0 ELSE sent_at END \
-                   WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '/' || file) = $2";
-        verifications.store.write(sql, &[Arg::rows(&ended), format!("SENT/{file}").into(), UNSCHEDULED.into()]).await?;
+        queries::remove_from_file(&verifications.store, &ended, file).await?;
     }
     Ok(queries.into_iter().filter_map(|query| query.event).map(|event| event.data.record).collect())
 }

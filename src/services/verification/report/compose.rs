@@ -14,9 +14,10 @@ use crate::{
         max_value_in_yuan, stored,
     },
     providers::is_same_kind,
+    repository::{QueryState, queries::ReportedQuery, requests::RequestDetails},
     storage::VerificationStore,
 };
-use db::{Error, Row};
+use db::Error;
 use model::china::{codes::CodeLists, money};
 
 /// The asset limit per person, as a multiple of the monthly assistance standard (assumed by the domain brief).
@@ -121,25 +122,29 @@ impl HouseholdAssets {
     }
 }
 
-pub(super) fn compose(verifications: &VerificationStore, head: &Row, queries: &[&Row]) -> Result<Value, Error> {
-    let members: Vec<Subject> = verifications.open(&head.text(1))?;
-    let mut declaration: Value = verifications.open(&head.text(2))?;
+pub(super) fn compose(
+    verifications: &VerificationStore,
+    details: &RequestDetails,
+    queries: &[&ReportedQuery],
+) -> Result<Value, Error> {
+    let members: Vec<Subject> = verifications.open(&details.encrypted_members)?;
+    let mut declaration: Value = verifications.open(&details.encrypted_declaration)?;
     if let Some(declared) = declaration.get_mut("declared").and_then(Value::as_object_mut) {
         *declared = by_code(std::mem::take(declared));
     }
-    let request: Value = serde_json::from_str(&head.text(4)).unwrap_or_default();
+    let request: Value = serde_json::from_str(&details.kinds).unwrap_or_default();
     let (mut answers, mut missing) = (Vec::new(), BTreeMap::<String, Vec<Value>>::new());
-    for row in queries {
-        let (provider, member) = (row.text(0), row.int(1));
-        if row.text(2) == "ANSWERED" {
-            let answer = stored::open(verifications, row.str(4), &request["kinds"])?;
+    for query in queries {
+        let (provider, member) = (query.provider.clone(), query.member);
+        if query.is(QueryState::Answered) {
+            let answer = stored::open(verifications, &query.encrypted_answer, &request["kinds"])?;
             if answer.outcome == "PARTIAL" {
                 let detail = json!({ "member": member, "state": "ANSWERED", "code": "", "outcome": "PARTIAL" });
                 missing.entry(provider.clone()).or_default().push(detail);
             }
             answers.push(MemberAnswer { provider, member, answer });
         } else {
-            let detail = json!({ "member": member, "state": row.text(2), "code": row.text(5) });
+            let detail = json!({ "member": member, "state": query.state, "code": query.fault });
             missing.entry(provider).or_default().push(detail);
         }
     }
@@ -153,7 +158,7 @@ pub(super) fn compose(verifications: &VerificationStore, head: &Row, queries: &[
     let missing: Vec<Value> =
         missing.into_iter().map(|(provider, members)| json!({ "provider": provider, "queries": members })).collect();
     // A cancelled query means that the authorisation ended before the query was answered.
-    let invalid = queries.iter().any(|row| row.text(2) == "CANCELLED");
+    let invalid = queries.iter().any(|query| query.is(QueryState::Cancelled));
     let limit = limit(&declaration).filter(|_| is_about_money(&request) || !found.total().is_zero());
     let member_count = Decimal::from(members.len().max(1));
     let per_capita = found.total() / member_count;
@@ -171,7 +176,7 @@ pub(super) fn compose(verifications: &VerificationStore, head: &Row, queries: &[
     let money = |amount: &Decimal| format!("{amount:.2}");
     Ok(json!({
         "household": declaration["household"],
-        "as_of": head.text(0),
+        "as_of": details.as_of,
         "members": members.len(),
         "result": if invalid { Some("INVALID") } else if missing.is_empty() { so_far } else { Some("PARTIAL") },
         "result_of_answers": so_far,
@@ -286,14 +291,14 @@ mod tests {
 
     /// Treating it as undeclared would make the household `INCONSISTENT`.
     #[test]
-    fn parses_declared_amounts_stored_by_an_earlier_release() {
+    fn parses_declared_amounts_stored_in_format_1() {
         let found = HouseholdAssets { by_kind: [("DEPOSIT", 1200.into())].into(), ..HouseholdAssets::default() };
         for declared in ["1, 200", "1 200"] {
             assert!(discrepancies(&found, &json!({ "declared": { "DEPOSIT": declared } })).is_empty(), "{declared}");
         }
     }
 
-    /// An earlier release accepted such answers, and the next report version reads them again.
+    /// Format 1 has such answers, and the next report version reads them again.
     #[test]
     fn a_stored_product_without_a_value_still_counts_as_an_asset() {
         let subject = json!({ "name": "王芳", "id_type": "01", "id_number": "220171197001010280" });

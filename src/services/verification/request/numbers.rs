@@ -6,7 +6,7 @@
 use serde_json::json;
 
 use super::Request;
-use crate::{Subject, storage::VerificationStore};
+use crate::{Subject, repository::requests, storage::VerificationStore};
 use crypto::sha::{Mac, framed};
 use db::Error;
 use model::event::id::{digest, unlike_numbers};
@@ -39,7 +39,7 @@ pub(super) fn content_hash(keys: &Keys, request: &Request) -> String {
 }
 
 /// Returns the unkeyed content hash that data format 1 used.
-pub(super) fn legacy_content_hash(request: &Request) -> String {
+pub(super) fn format_1_content_hash(request: &Request) -> String {
     public_id(&[&json!(request).to_string()])
 }
 
@@ -49,8 +49,7 @@ pub(super) async fn request_number(verifications: &VerificationStore, request: &
     if let Some(own) = &request.request_no {
         return Ok(own.clone());
     }
-    let former = format!("HD-{}", legacy_content_hash(request));
-    let rows =
-        verifications.store.read("SELECT state FROM verification WHERE request_no = $1", &[former.as_str().into()]).await?;
-    Ok(if rows.is_empty() { format!("HD-{}", content_hash(&verifications.keys, request)) } else { former })
+    let former = format!("HD-{}", format_1_content_hash(request));
+    let is_stored = requests::exists(&verifications.store, &former).await?;
+    Ok(if is_stored { former } else { format!("HD-{}", content_hash(&verifications.keys, request)) })
 }

@@ -225,3 +225,22 @@ async fn redacts_the_operators_id_number() {
     let stored: Vec<String> = fixture.verifications.store.read(sql, &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
     assert!(stored.len() == 4 && stored.iter().all(|text| text.contains("li ***")), "{stored:?}");
 }
+
+/// Otherwise a report would wait after an upgrade for a withheld query that the bank cannot see.
+#[tokio::test]
+async fn the_upgrade_fills_in_the_delivery_id_of_a_format_1_query() {
+    let fixture = fixture().await;
+    let crate::storage::VerificationStore { store, keys, providers } = &fixture.verifications;
+    let partner = providers.find("ICBC").unwrap().partner.as_str();
+    store.write("INSERT INTO mailbox_head (partner, cursor, acknowledged) VALUES ($1, 1, 0)", &[partner.into()]).await.unwrap();
+    let sql = "INSERT INTO verification_query (query_no, request_no, member, provider, state, outcome, answer, fault, due_at, \
+               next_at, attempts, sent_at, answered_at) VALUES ('Q', 'HD1', 0, 'ICBC', 'ACKED', '', '', '', 0, 0, 1, 0, 0)";
+    store.write(sql, &[]).await.unwrap();
+    let body = keys.seal(json!({ "type": "asset-query.event", "subject": "Q" }).to_string().as_bytes());
+    let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ($1, 1, 'D', 9, $2, 0)";
+    store.write(sql, &[partner.into(), body.into()]).await.unwrap();
+    for _ in 0..2 {
+        crate::upgrade::fill_query_delivery_ids(store, keys, providers).await.unwrap();
+        assert_eq!(store.read("SELECT delivery_id FROM verification_query", &[]).await.unwrap()[0].text(0), "D");
+    }
+}

@@ -89,7 +89,7 @@ async fn erases_appeal_reasons_with_the_request_details() {
     for number in numbers {
         appeal::file_appeal(verifications, number, "JLBANK", appeal::AppealInput { by: "li", reason: "closed" }).await.unwrap();
     }
-    // The first has expired, the second was closed by the released version, and the third is recent.
+    // The first has expired, the second was closed while its appeal was filed, and the third is recent.
     for sql in [
         "UPDATE verification SET at = 1 WHERE request_no = 'HD1'",
         "UPDATE verification_report SET at = 1 WHERE request_no = 'HD1'",

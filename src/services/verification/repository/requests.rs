@@ -1,0 +1,340 @@
+//! Authorisations (`authorisation`), verification requests (`verification`) and their reports (`verification_report`).
+
+use super::{RequestState, json_keys};
+use db::{Arg, Error, Row, Store, Tx};
+use model::clock;
+
+/// The stored columns of an authorisation.
+pub(crate) struct AuthorisationRecord {
+    pub no: String,
+    pub division: String,
+    pub signed_at: String,
+    pub valid_to: String,
+    /// The signed data kinds, as a JSON array.
+    pub scope: String,
+    pub image_sha256: String,
+    pub encrypted_members: String,
+    pub is_revoked: bool,
+}
+
+/// Stores an authorisation as unrevoked. Returns false if its number is taken.
+pub(crate) async fn insert_authorisation(tx: &mut Tx, record: AuthorisationRecord) -> Result<bool, Error> {
+    let sql = "INSERT INTO authorisation (no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at, reason, at) \
+               VALUES ($1, $2, $3, $4, $5, $6, $7, 0, '', $8) ON CONFLICT DO NOTHING";
+    let args: [Arg; 8] = [
+        record.no.into(),
+        record.division.into(),
+        record.signed_at.into(),
+        record.valid_to.into(),
+        record.scope.into(),
+        record.image_sha256.into(),
+        record.encrypted_members.into(),
+        clock::millis().into(),
+    ];
+    Ok(tx.execute(sql, &args).await? > 0)
+}
+
+const AUTHORISATION: &str =
+    "SELECT no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at FROM authorisation WHERE no = $1";
+
+/// Loads an authorisation by number.
+pub(crate) async fn authorisation(store: &Store, no: &str) -> Result<Option<AuthorisationRecord>, Error> {
+    Ok(store.read(AUTHORISATION, &[no.into()]).await?.first().map(authorisation_record))
+}
+
+/// Like [`authorisation`], inside a transaction.
+pub(crate) async fn authorisation_in(tx: &mut Tx, no: &str) -> Result<Option<AuthorisationRecord>, Error> {
+    Ok(tx.read(AUTHORISATION, &[no.into()]).await?.first().map(authorisation_record))
+}
+
+fn authorisation_record(row: &Row) -> AuthorisationRecord {
+    AuthorisationRecord {
+        no: row.text(0),
+        division: row.text(1),
+        signed_at: row.text(2),
+        valid_to: row.text(3),
+        scope: row.text(4),
+        image_sha256: row.text(5),
+        encrypted_members: row.text(6),
+        is_revoked: row.int(7) != 0,
+    }
+}
+
+/// Revokes an authorisation. Returns false if it is unknown or already revoked.
+pub(crate) async fn revoke_authorisation(tx: &mut Tx, no: &str, reason: &str) -> Result<bool, Error> {
+    let sql = "UPDATE authorisation SET revoked_at = $2, reason = $3 WHERE no = $1 AND revoked_at = 0";
+    Ok(tx.execute(sql, &[no.into(), clock::millis().into(), reason.into()]).await? == 1)
+}
+
+/// Returns whether a request's authorisation is neither revoked nor expired today.
+pub(crate) async fn is_authorised(tx: &mut Tx, request_no: &str) -> Result<bool, Error> {
+    let sql = "SELECT a.no FROM verification v JOIN authorisation a ON a.no = v.authorisation \
+               WHERE v.request_no = $1 AND a.revoked_at = 0 AND a.valid_to >= $2";
+    Ok(!tx.read(sql, &[request_no.into(), clock::iso_date(clock::today()).into()]).await?.is_empty())
+}
+
+/// Returns the day on which a request's authorisation was signed.
+pub(crate) async fn signing_day(store: &Store, request_no: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT a.signed_at FROM verification v JOIN authorisation a ON a.no = v.authorisation WHERE v.request_no = $1";
+    Ok(store.read(sql, &[request_no.into()]).await?.first().map(|row| row.text(0)))
+}
+
+/// Returns the numbers of the open requests under an authorisation.
+pub(crate) async fn open_under(tx: &mut Tx, authorisation: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT request_no FROM verification WHERE state = 'OPEN' AND authorisation = $1";
+    Ok(tx.read(sql, &[authorisation.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// The parts of a request that its authorisation must cover.
+pub(crate) struct RequestScope {
+    pub request_no: String,
+    pub authorisation: String,
+    pub division: String,
+    /// A JSON object with the requested `kinds` and the request's `content` hash.
+    pub kinds: String,
+    pub encrypted_members: String,
+}
+
+/// Returns the open requests that have undisclosed queries, although their authorisation is missing, revoked or expired.
+pub(crate) async fn no_longer_authorised(store: &Store) -> Result<Vec<RequestScope>, Error> {
+    let sql = "SELECT v.request_no, v.authorisation, v.division, v.kinds, v.members FROM verification v \
+               LEFT JOIN authorisation a ON a.no = v.authorisation \
+               WHERE v.state = 'OPEN' AND (a.no IS NULL OR a.revoked_at <> 0 OR a.valid_to < $1) \
+               AND EXISTS (SELECT 1 FROM verification_query q WHERE q.request_no = v.request_no AND ((q.state || '') IN ('CREATED', 'SENT') \
+               OR (q.state || '') = 'ACKED' AND EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = q.delivery_id AND m.size > 0)))";
+    let scope = |row: &Row| RequestScope {
+        request_no: row.text(0),
+        authorisation: row.text(1),
+        division: row.text(2),
+        kinds: row.text(3),
+        encrypted_members: row.text(4),
+    };
+    Ok(store.read(sql, &[clock::iso_date(clock::today()).into()]).await?.iter().map(scope).collect())
+}
+
+/// Returns whether a request has this number.
+pub(crate) async fn exists(store: &Store, request_no: &str) -> Result<bool, Error> {
+    Ok(!store.read("SELECT state FROM verification WHERE request_no = $1", &[request_no.into()]).await?.is_empty())
+}
+
+/// The columns that show whether a submission repeats a stored request.
+pub(crate) struct ExistingRequest {
+    pub state: Option<RequestState>,
+    pub asked_by: String,
+    /// See [`RequestScope::kinds`].
+    pub kinds: String,
+}
+
+const EXISTING: &str = "SELECT state, asked_by, kinds FROM verification WHERE request_no = $1";
+
+/// Loads the request that already has this number.
+pub(crate) async fn existing(store: &Store, request_no: &str) -> Result<Option<ExistingRequest>, Error> {
+    Ok(store.read(EXISTING, &[request_no.into()]).await?.first().map(existing_request))
+}
+
+/// Like [`existing`], inside a transaction.
+pub(crate) async fn existing_in(tx: &mut Tx, request_no: &str) -> Result<Option<ExistingRequest>, Error> {
+    Ok(tx.read(EXISTING, &[request_no.into()]).await?.first().map(existing_request))
+}
+
+fn existing_request(row: &Row) -> ExistingRequest {
+    ExistingRequest { state: RequestState::parse(row.str(0)), asked_by: row.text(1), kinds: row.text(2) }
+}
+
+/// A request to store.
+pub(crate) struct NewRequest<'a> {
+    pub scope: RequestScope,
+    pub purpose: &'a str,
+    pub operator: String,
+    pub asked_by: &'a str,
+    pub as_of: &'a str,
+    pub encrypted_declaration: String,
+    pub state: RequestState,
+}
+
+/// Stores a request, replacing a rejected one with its number. Returns false if an accepted request has the number.
+pub(crate) async fn insert(tx: &mut Tx, request: NewRequest<'_>) -> Result<bool, Error> {
+    let sql = "INSERT INTO verification (request_no, authorisation, purpose, division, operator, asked_by, as_of, kinds, members, declared, state, version, at) \
+               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, 0, $12) \
+               ON CONFLICT (request_no) DO UPDATE SET authorisation = excluded.authorisation, purpose = excluded.purpose, division = excluded.division, \
+               operator = excluded.operator, asked_by = excluded.asked_by, as_of = excluded.as_of, kinds = excluded.kinds, members = excluded.members, \
+               declared = excluded.declared, state = excluded.state, at = excluded.at WHERE verification.state = 'REFUSED'";
+    let args: [Arg; 12] = [
+        request.scope.request_no.into(),
+        request.scope.authorisation.into(),
+        request.purpose.into(),
+        request.scope.division.into(),
+        request.operator.into(),
+        request.asked_by.into(),
+        request.as_of.into(),
+        request.scope.kinds.into(),
+        request.scope.encrypted_members.into(),
+        request.encrypted_declaration.into(),
+        request.state.as_str().into(),
+        clock::millis().into(),
+    ];
+    Ok(tx.execute(sql, &args).await? == 1)
+}
+
+/// Reopens those of these requests that have a report. Returns whether any of the requests is closed.
+pub(crate) async fn reopen_for_late_answers(tx: &mut Tx, request_numbers: &[String]) -> Result<bool, Error> {
+    let sql = "UPDATE verification SET state = CASE state WHEN 'REPORTED' THEN 'OPEN' ELSE state END \
+               WHERE (state || '') IN ('REPORTED', 'CLOSED') AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING state";
+    Ok(tx.read(sql, &[json_keys(request_numbers)]).await?.iter().any(|row| row.str(0) == RequestState::Closed.as_str()))
+}
+
+/// Reopens those of these requests that have a report, and makes their next report due.
+pub(crate) async fn reopen_for_corrections(tx: &mut Tx, request_numbers: &[String]) -> Result<(), Error> {
+    let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE COALESCE(version > 0 AND state IN ('OPEN', 'REPORTED'), FALSE) \
+               AND request_no IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[json_keys(request_numbers)]).await.map(drop)
+}
+
+/// Reopens a request after an approved appeal.
+pub(crate) async fn reopen_for_appeal(tx: &mut Tx, request_no: &str) -> Result<(), Error> {
+    let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE request_no = $1";
+    tx.execute(sql, &[request_no.into()]).await.map(drop)
+}
+
+/// Returns the number and current report version of each request whose queries have all ended and whose answers are not in
+/// a report yet.
+pub(crate) async fn due_for_report(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT v.request_no, v.version FROM verification v WHERE v.state = 'OPEN' \
+               AND NOT EXISTS (SELECT 1 FROM verification_query q WHERE q.request_no = v.request_no \
+               AND COALESCE(q.state IN ('CREATED', 'SENT', 'ACKED'), FALSE)) \
+               AND (v.version = 0 OR v.appealed = 1 OR (SELECT COUNT(*) FROM verification_query q WHERE q.request_no = v.request_no AND q.state = 'ANSWERED') \
+               <> (SELECT r.answered FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version))";
+    Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Moves a request from report version `current` to `next`. Returns false if it has another version.
+pub(crate) async fn advance_version(tx: &mut Tx, request_no: &str, current: i64, next: i64) -> Result<bool, Error> {
+    let sql = "UPDATE verification SET version = $3, state = 'REPORTED', appealed = 0 WHERE request_no = $1 AND version = $2";
+    Ok(tx.execute(sql, &[request_no.into(), current.into(), next.into()]).await? == 1)
+}
+
+/// The parts of a request from which its report is built.
+pub(crate) struct RequestDetails {
+    pub as_of: String,
+    pub encrypted_members: String,
+    pub encrypted_declaration: String,
+    /// See [`RequestScope::kinds`].
+    pub kinds: String,
+}
+
+/// Loads the details of a request.
+pub(crate) async fn details(tx: &mut Tx, request_no: &str) -> Result<Option<RequestDetails>, Error> {
+    let sql = "SELECT as_of, members, declared, division, kinds FROM verification WHERE request_no = $1";
+    Ok(tx.read(sql, &[request_no.into()]).await?.first().map(|row| RequestDetails {
+        as_of: row.text(0),
+        encrypted_members: row.text(1),
+        encrypted_declaration: row.text(2),
+        kinds: row.text(4),
+    }))
+}
+
+/// The columns of a request that its status shows.
+pub(crate) struct RequestSummary {
+    pub state: String,
+    pub report_version: i64,
+    pub purpose: String,
+    pub division: String,
+    pub asked_by: String,
+}
+
+/// Loads the summary of a request.
+pub(crate) async fn summary(store: &Store, request_no: &str) -> Result<Option<RequestSummary>, Error> {
+    let sql = "SELECT state, version, at, purpose, division, asked_by FROM verification WHERE request_no = $1";
+    Ok(store.read(sql, &[request_no.into()]).await?.first().map(|row| RequestSummary {
+        state: row.text(0),
+        report_version: row.int(1),
+        purpose: row.text(3),
+        division: row.text(4),
+        asked_by: row.text(5),
+    }))
+}
+
+/// Returns up to 500 reported requests whose newest report was issued before `cutoff`.
+pub(crate) async fn reported_before(store: &Store, cutoff: i64) -> Result<Vec<String>, Error> {
+    // A request is older than its report, so recent requests need not be read.
+    let sql = "SELECT v.request_no FROM verification v WHERE v.state = 'REPORTED' AND v.at < $1 \
+               AND (SELECT r.at FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version) < $1 \
+               ORDER BY v.at LIMIT 500";
+    Ok(store.read(sql, &[cutoff.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Closes requests and erases their members and declarations. Returns the numbers of the closed ones. A request whose report
+/// is being reissued is open, and is skipped.
+pub(crate) async fn close(tx: &mut Tx, request_numbers: &[String]) -> Result<Vec<String>, Error> {
+    let sql = "UPDATE verification SET state = 'CLOSED', members = '', declared = '' WHERE (state || '') = 'REPORTED' \
+               AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING request_no";
+    Ok(tx.read(sql, &[json_keys(request_numbers)]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// A report to store.
+pub(crate) struct NewReport<'a> {
+    pub request_no: &'a str,
+    pub version: i64,
+    pub report_no: &'a str,
+    pub result: &'a str,
+    /// The number of answered queries.
+    pub answered: usize,
+    pub encrypted_body: String,
+}
+
+/// Stores a report.
+pub(crate) async fn insert_report(tx: &mut Tx, report: NewReport<'_>) -> Result<(), Error> {
+    let sql = "INSERT INTO verification_report (request_no, version, report_no, result, answered, body, at) VALUES ($1, $2, $3, $4, $5, $6, $7)";
+    let args: [Arg; 7] = [
+        report.request_no.into(),
+        report.version.into(),
+        report.report_no.into(),
+        report.result.into(),
+        i64::try_from(report.answered).unwrap_or_default().into(),
+        report.encrypted_body.into(),
+        clock::millis().into(),
+    ];
+    tx.execute(sql, &args).await.map(drop)
+}
+
+/// One version of a report.
+pub(crate) struct StoredReport {
+    pub version: i64,
+    pub encrypted_body: String,
+    /// The number of the report that superseded this one.
+    pub replaced_by: Option<String>,
+}
+
+/// Loads one version of a request's report, by default the newest.
+pub(crate) async fn report(store: &Store, request_no: &str, version: Option<i64>) -> Result<Option<StoredReport>, Error> {
+    let sql = "SELECT r.version, r.body, (SELECT n.report_no FROM verification_report n \
+               WHERE n.request_no = r.request_no AND n.version > r.version ORDER BY n.version LIMIT 1) FROM verification_report r \
+               WHERE r.request_no = $1 AND (r.version = $2 OR $2 = 0) ORDER BY r.version DESC LIMIT 1";
+    let rows = store.read(sql, &[request_no.into(), version.unwrap_or_default().into()]).await?;
+    Ok(rows.first().map(|row| StoredReport {
+        version: row.int(0),
+        encrypted_body: row.text(1),
+        replaced_by: row.optional_text(2),
+    }))
+}
+
+/// A report without its body.
+pub(crate) struct ReportSummary {
+    pub version: i64,
+    pub report_no: String,
+    pub result: Option<String>,
+    pub issued_at: i64,
+}
+
+/// Lists a request's reports up to version `newest`, oldest first.
+pub(crate) async fn reports(store: &Store, request_no: &str, newest: i64) -> Result<Vec<ReportSummary>, Error> {
+    let sql =
+        "SELECT version, report_no, result, at FROM verification_report WHERE request_no = $1 AND version <= $2 ORDER BY version";
+    let summary = |row: &Row| ReportSummary {
+        version: row.int(0),
+        report_no: row.text(1),
+        result: row.optional_text(2).filter(|result| !result.is_empty()),
+        issued_at: row.int(3),
+    };
+    Ok(store.read(sql, &[request_no.into(), newest.into()]).await?.iter().map(summary).collect())
+}
