@@ -2,15 +2,19 @@
 
 use serde_json::{Value, json};
 
-use super::{NO_ALERT, batch_result, causes};
-use db::{Arg, Error, Row, Store, Tx};
+use super::{
+    NO_ALERT, causes,
+    foreign::{self, AlertAct, AlertChange, AlertTransition, Assignee},
+    list,
+};
+use db::{Error, Store, Tx};
 use errors::{Code, Fault};
 use ledger::{Entry, Kind, chain};
 use model::clock;
 use settings::keys::Keys;
 use telemetry::log::redact_numbers;
 
-pub use super::task::{AlertTask, backfill_due_dates, task};
+pub use super::list::AlertTask;
 
 /// The alert is no longer open, or someone else changed it first.
 pub const ALERT_CONFLICT: Code = Code::new(7305);
@@ -45,15 +49,24 @@ impl AlertAction {
         }
     }
 
-    /// Returns the states from which the action is allowed, as an SQL list, and the resulting state.
-    fn transition(self) -> (&'static str, &'static str) {
+    fn transition(self) -> AlertTransition {
         match self {
-            Self::Claim | Self::Delegate => ("('open')", "open"),
-            Self::Close => ("('open')", "closed"),
-            Self::Suppress => ("('open')", "suppressed"),
-            Self::Reopen => ("('closed', 'suppressed')", "open"),
+            Self::Claim | Self::Delegate => AlertTransition::Reassign,
+            Self::Close => AlertTransition::Close,
+            Self::Suppress => AlertTransition::Suppress,
+            Self::Reopen => AlertTransition::Reopen,
         }
     }
+}
+
+/// Loads one alert with its cause digest and action count.
+///
+/// # Errors
+/// The alert does not exist, or the database failed.
+pub async fn task(store: &Store, id: &str) -> Result<AlertTask, Fault> {
+    let found = list::detail(store, id).await.map_err(|error| error.fault())?;
+    let found = found.ok_or_else(|| Fault::new(NO_ALERT, "alert not found"))?;
+    Ok(AlertTask { causes: Some(causes::digest(&found.evidence)), ..found.task })
 }
 
 /// One entry in an alert's history.
@@ -70,12 +83,11 @@ pub struct AlertHistoryEntry {
 /// # Errors
 /// The database failed.
 pub async fn history(store: &Store, keys: &Keys, id: &str) -> Result<Vec<AlertHistoryEntry>, Error> {
-    let rows = store.read("SELECT at, officer, act, note FROM alert_act WHERE alert_id = $1 ORDER BY seq", &[id.into()]).await?;
-    let act = |row: &Row| {
-        let note = String::from_utf8_lossy(&db::sealed::open(keys, row.str(3))?).into_owned();
-        Ok(AlertHistoryEntry { at: row.int(0), officer: row.text(1), act: row.text(2), note })
+    let decrypt = |stored: AlertAct| {
+        let note = String::from_utf8_lossy(&db::sealed::open(keys, &stored.encrypted_note)?).into_owned();
+        Ok(AlertHistoryEntry { at: stored.at, officer: stored.officer, act: stored.act, note })
     };
-    rows.iter().map(act).collect()
+    foreign::alert_acts(store, id).await?.into_iter().map(decrypt).collect()
 }
 
 /// An action to apply, with the officer and a note. For a delegation, `to` is the township's code prefix.
@@ -121,54 +133,43 @@ pub async fn suppress(store: &Store, keys: Option<&Keys>, id: &str, officer: &st
 }
 
 async fn suppress_without_audit(store: &Store, id: &str, note: &str) -> Result<bool, Error> {
-    let sql =
-        "UPDATE alert SET state = 'suppressed', reason = $2, changed_at = $3 WHERE id = $1 AND COALESCE(state = 'open', FALSE)";
-    let note = redact_numbers(note);
-    Ok(store.write(sql, &[id.into(), note.as_str().into(), clock::millis().into()]).await? > 0)
+    foreign::suppress_alert(store, id, &redact_numbers(note)).await
 }
 
 /// Returns whether the alert still has the causes that the officer saw, since ending it covers exactly those. Also discards
 /// running rule batches, which could add causes on the assumption that it is open.
 async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
-    batch_result::invalidate_running_batches(tx).await?;
-    let rows = tx.read("SELECT evidence FROM alert WHERE id = $1", &[task.id.as_str().into()]).await?;
-    Ok(task.causes.as_ref().is_none_or(|shown| rows.iter().all(|row| causes::digest(row.str(0)) == *shown)))
+    // This blocks new results until commit, and must come before any lock on an alert.
+    foreign::increment_rules_revision(tx).await?;
+    let evidence = foreign::evidence_of_alert(tx, &task.id).await?;
+    Ok(task.causes.as_ref().is_none_or(|shown| evidence.is_none_or(|evidence| causes::digest(&evidence) == *shown)))
 }
 
 async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionRequest<'_>) -> Result<bool, Error> {
-    let ((from, to), now) = (request.action.transition(), clock::millis());
-    let (officer, delegated_to) = match request.action {
-        AlertAction::Claim => (request.officer, task.delegated_to.as_str()),
-        AlertAction::Delegate => ("", request.to),
-        _ => (task.officer.as_str(), task.delegated_to.as_str()),
+    let now = clock::millis();
+    let expected = Assignee { officer: &task.officer, delegated_to: &task.delegated_to };
+    let assignee = match request.action {
+        AlertAction::Claim => Assignee { officer: request.officer, ..expected },
+        AlertAction::Delegate => Assignee { officer: "", delegated_to: request.to },
+        _ => expected,
     };
     let note = redact_numbers(request.note);
-    let sql = format!(
-        "UPDATE alert SET state = $2, officer = $3, handed = $4, changed_at = $5, reason = $6 \
-         WHERE id = $1 AND state IN {from} AND officer = $7 AND handed = $8"
-    );
     let mut tx = store.begin().await?;
     if matches!(request.action, AlertAction::Close | AlertAction::Suppress) && !has_same_causes(&mut tx, task).await? {
         return Ok(false);
     }
-    let id = Arg::from(task.id.as_str());
-    let args = [
-        id.clone(),
-        to.into(),
-        officer.into(),
-        delegated_to.into(),
-        now.into(),
-        note.as_str().into(),
-        task.officer.as_str().into(),
-        task.delegated_to.as_str().into(),
-    ];
-    if tx.execute(&sql, &args).await? == 0 {
+    let change =
+        AlertChange { id: &task.id, transition: request.action.transition(), expected, assignee, reason: &note, at: now };
+    if !foreign::change_alert(&mut tx, &change).await? {
         return Ok(false);
     }
-    let sql = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
-               SELECT $1, COALESCE(MAX(seq), 0) + 1, CAST($2 AS BIGINT), $3, $4, $5 FROM alert_act WHERE alert_id = $1";
-    let sealed = keys.seal(request.note.as_bytes());
-    tx.execute(sql, &[id, now.into(), request.officer.into(), request.action.as_str().into(), sealed.into()]).await?;
+    let act = AlertAct {
+        at: now,
+        officer: request.officer.to_owned(),
+        act: request.action.as_str().to_owned(),
+        encrypted_note: keys.seal(request.note.as_bytes()),
+    };
+    foreign::append_alert_act(&mut tx, &task.id, act).await?;
     let body: Value = json!({"decision": request.action.as_str(), "alert": task.id, "rule": task.rule, "by": request.officer,
         "to": request.to, "reason": note});
     let entry = Entry {
@@ -188,8 +189,8 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
 mod tests {
     use super::{
         super::{
-            list::{AlertFilter, AlertOrder},
-            task::due_date,
+            list::{AlertFilter, AlertOrder, due_date},
+            upgrade::set_missing_due_dates,
         },
         *,
     };
@@ -212,10 +213,10 @@ mod tests {
             tasks.into_iter().map(|task| task.id).collect::<Vec<_>>()
         };
         assert_eq!((of("").await.len(), of("2201").await, of("220105001").await.len()), (2, vec!["a".to_owned()], 0));
-        assert!(
-            backfill_due_dates(&store).await.unwrap() && !backfill_due_dates(&store).await.unwrap(),
-            "alerts from earlier releases get their due date once"
-        );
+        // Alerts of format 1 have no due date. The step must be idempotent.
+        for _ in 0..2 {
+            set_missing_due_dates(&store).await.unwrap();
+        }
         let day = store.read("SELECT due_on, at FROM alert WHERE id = 'a'", &[]).await.unwrap();
         assert_eq!(day[0].text(0), due_date("high", day[0].int(1)));
         let request = |action, to| ActionRequest { action, officer: "li.wei", to, note: "核对 220171197001010053" };

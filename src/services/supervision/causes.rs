@@ -3,11 +3,11 @@
 //!
 //! A batch sees only some members of a household, so the evidence is accumulated across batches.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{evaluate::Findings, gather::FactBatch, rule::Rule, unit::LoadedFact};
+use super::{foreign, gather::FactBatch, rule::Rule, unit::LoadedFact};
 use crypto::sha::{framed, sha256};
 use db::{Error, Rows, Store};
 use model::event::unlike_numbers;
@@ -35,21 +35,20 @@ pub(super) async fn merge_with_stored(
     store: &Store,
     rules: &[Rule],
     batch: &FactBatch,
-    found: &mut Findings,
+    found: &mut BTreeMap<String, Alert>,
 ) -> Result<Vec<String>, Error> {
     let (ids, mut reopened) = (reopening(rules, found), Vec::new());
     if ids.is_empty() {
         return Ok(reopened);
     }
-    let sql = "SELECT id, state, evidence, changed_at FROM alert WHERE id IN (SELECT value ->> 0 FROM {rows})";
-    for row in store.read(sql, &[ids.into()]).await? {
-        let Some(alert) = found.alerts.get_mut(row.str(0)) else { continue };
-        let stored = serde_json::from_str::<Value>(row.str(2)).unwrap_or_default();
-        let is_new = |cause: &Value| !contains_cause(&stored, cause) && is_new_since(batch, cause, row.int(3));
-        match row.str(1) {
+    for current in foreign::evidence_of_alerts(store, ids).await? {
+        let Some(alert) = found.get_mut(&current.id) else { continue };
+        let stored = serde_json::from_str::<Value>(&current.evidence).unwrap_or_default();
+        let is_new = |cause: &Value| !contains_cause(&stored, cause) && is_new_since(batch, cause, current.changed_at);
+        match current.state.as_str() {
             "gone" => {}
             "closed" if each(&alert.evidence).any(is_new) => {
-                reopened.push(row.text(0));
+                reopened.push(current.id);
                 join(&mut alert.evidence, &stored);
             }
             // A closed alert keeps the evidence that it was closed with.
@@ -60,8 +59,8 @@ pub(super) async fn merge_with_stored(
     Ok(reopened)
 }
 
-fn reopening(rules: &[Rule], found: &Findings) -> Rows {
-    found.alerts.values().filter(|alert| accumulates_causes(rules, alert)).map(|alert| &alert.id).collect()
+fn reopening(rules: &[Rule], found: &BTreeMap<String, Alert>) -> Rows {
+    found.values().filter(|alert| accumulates_causes(rules, alert)).map(|alert| &alert.id).collect()
 }
 
 /// Returns whether the alert's rule sets `reopens`.
@@ -77,7 +76,7 @@ pub(super) fn digest(evidence: &str) -> String {
 }
 
 /// Returns whether a cause's record is too new for the rules to have shown it before the alert was closed. This is needed
-/// because alerts from earlier releases do not list all their causes.
+/// because alerts of format 1 may not list all their causes.
 fn is_new_since(batch: &FactBatch, cause: &Value, closed_at: i64) -> bool {
     let mut since = batch.facts.iter().filter(|fact| fact.is_new || fact.at > closed_at);
     since.any(|fact| is_of(cause, fact))

@@ -5,6 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use rustc_hash::FxHashSet;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -12,14 +13,15 @@ use tokio_util::sync::CancellationToken;
 pub use super::evaluate::Findings;
 use super::{
     TOO_MANY_FACTS,
-    batch_result::{self, BatchResult},
+    batch_result::BatchResult,
     causes,
     evaluate::{MAX_STEPS, evaluate_unit},
+    foreign::{self, EvaluatedFact},
     gather::{FactBatch, due_of_crowds, due_of_same_persons, gather, gather_around},
     pages::FactPages,
     rule::Rule,
 };
-use db::{Arg, Backend, Error, Rows, Store, sealed};
+use db::{Error, Rows, Store, sealed};
 use errors::Fault;
 use ledger::books;
 use mapping::MapRuntime;
@@ -39,12 +41,6 @@ const THROTTLE_FACTOR: u32 = 9;
 const MAX_THROTTLE_PAUSE: Duration = Duration::from_secs(30);
 /// A person with more facts than this is treated as a crowd, such as an account that pays a whole county.
 const LARGE_UNIT_FACTS: usize = 2_000;
-/// Marks person splits as processed by the rule engine.
-const MARK_SPLITS_PROCESSED: &str = "UPDATE identity_event SET looked = 1 FROM {rows} WHERE identity_event.id = value ->> 0";
-/// On PostgreSQL, skips splits that are being published, because the publisher locks the same rows in a different order. They
-/// are processed again later.
-const SKIP_LOCKED_EVENTS: &str =
-    " AND EXISTS (SELECT 1 FROM identity_event e WHERE e.id = value ->> 0 FOR NO KEY UPDATE SKIP LOCKED)";
 /// Pause after a batch whose facts all remain due.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
@@ -65,15 +61,17 @@ impl RuleEngine {
     }
 
     /// Evaluates changed facts until cancelled.
-    pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
-        while !cancel.is_cancelled() {
-            let pause = self.run_batch().await.unwrap_or_else(|error| {
-                tracing::warn!(%error, "supervision batch failed, retrying");
-                record::upkeep_failed("supervision");
-                PAUSE
-            });
-            clock::pause(pause, &cancel).await;
-        }
+    pub fn run(self: Arc<Self>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            while !cancel.is_cancelled() {
+                let pause = self.run_batch().await.unwrap_or_else(|error| {
+                    tracing::warn!(%error, "supervision batch failed, retrying");
+                    record::upkeep_failed("supervision");
+                    PAUSE
+                });
+                clock::pause(pause, &cancel).await;
+            }
+        })
     }
 
     /// Processes one batch and returns how long to pause afterwards.
@@ -93,8 +91,7 @@ impl RuleEngine {
     }
 
     async fn is_due_since(&self, time: i64) -> Result<bool, Error> {
-        let oldest = self.store.read("SELECT due FROM fact WHERE due > 0 ORDER BY due LIMIT 1", &[]).await?;
-        Ok(oldest.first().is_some_and(|row| row.int(0) <= time))
+        Ok(foreign::oldest_due(&self.store).await?.is_some_and(|due| due <= time))
     }
 
     /// Processes all facts that are currently due.
@@ -122,10 +119,8 @@ impl RuleEngine {
     /// Evaluates the rules on the facts that have been due longest, without saving the result. Returns `None` if nothing is
     /// due.
     pub(super) async fn evaluate_due(&self) -> Result<Option<BatchResult>, Error> {
-        let revision = batch_result::current_revision(&self.store).await?;
-        let sql = "SELECT object_id, due FROM fact WHERE due > 0 ORDER BY due, object_id LIMIT $1";
-        let first: Vec<(String, i64)> =
-            self.store.read(sql, &[BATCH_SIZE.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
+        let revision = foreign::rules_revision(&self.store).await?;
+        let first = foreign::longest_due(&self.store, BATCH_SIZE).await?;
         if first.is_empty() {
             return Ok(None);
         }
@@ -142,15 +137,17 @@ impl RuleEngine {
             batch = gather_around(&self.store, &self.keys, &objects).await?;
         }
         let mut found = self.evaluate_batch(&batch);
-        let reopened = causes::merge_with_stored(&self.store, &self.rules, &batch, &mut found).await?;
+        let reopened = causes::merge_with_stored(&self.store, &self.rules, &batch, &mut found.alerts).await?;
         let (gone, unmatched) = self.resolved_alerts(&batch, &objects, &reopened, &mut found).await?;
         // Facts that cannot be decrypted go to the back of the queue, so that they block nothing else.
         let now = clock::millis();
-        let evaluated =
-            Arg::rows(due.iter().map(|(object, at)| (object, at, if batch.undecryptable.contains(object) { now } else { 0 })));
         let all_decrypted = batch.undecryptable.is_empty();
         let is_expensive =
             batch.units.iter().any(|unit| unit.facts.len() > LARGE_UNIT_FACTS) && batch.facts.len() > 10 * due.len();
+        let evaluated = due.into_iter().map(|(object_id, was_due)| {
+            let due = if batch.undecryptable.contains(&object_id) { now } else { 0 };
+            EvaluatedFact { object_id, was_due, due }
+        });
         for (rule, fault) in &found.failed {
             tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule failed: run `civilhub supervise backtest` for details");
             record::upkeep_failed("supervision");
@@ -161,7 +158,7 @@ impl RuleEngine {
             alerts: found.alerts.into_values().collect(),
             gone,
             unmatched,
-            evaluated,
+            evaluated: evaluated.collect(),
             all_decrypted,
             is_expensive,
         }))
@@ -169,29 +166,25 @@ impl RuleEngine {
 
     /// Marks the facts of merged persons as due, because they must now be evaluated together.
     async fn follow_merges(&self) -> Result<(), Error> {
-        let sql = "SELECT old_key, new_key FROM person_redirect WHERE looked = 0 ORDER BY old_key LIMIT $1";
-        let merged = self.store.read(sql, &[BATCH_SIZE.into()]).await?;
+        let merged = foreign::unsupervised_merges(&self.store, BATCH_SIZE).await?;
         if merged.is_empty() {
             return Ok(());
         }
         let mut tx = self.store.begin().await?;
-        mark_due(&mut tx, merged.iter().map(|row| row.str(1)).collect()).await?;
-        let sql = "UPDATE person_redirect SET looked = 1 WHERE old_key IN (SELECT value ->> 0 FROM {rows})";
-        tx.execute(sql, &[Arg::rows(merged.iter().map(|row| row.str(0)))]).await?;
+        mark_due(&mut tx, merged.iter().map(|merge| &merge.new_key).collect()).await?;
+        foreign::mark_merges_supervised(&mut tx, &merged).await?;
         tx.commit().await
     }
 
     /// Marks the facts of split persons as due, because an alert on their combined facts may hold for neither.
     async fn follow_splits(&self) -> Result<(), Error> {
-        let sql = "SELECT id, person_key, other_key FROM identity_event WHERE looked = 0 AND kind = 'person.split' LIMIT $1";
-        let split = self.store.read(sql, &[BATCH_SIZE.into()]).await?;
+        let split = foreign::unsupervised_splits(&self.store, BATCH_SIZE).await?;
         if split.is_empty() {
             return Ok(());
         }
         let mut tx = self.store.begin().await?;
-        mark_due(&mut tx, split.iter().flat_map(|row| [row.str(1), row.str(2)]).collect()).await?;
-        let skip_locked = if tx.backend() == Backend::Postgres { SKIP_LOCKED_EVENTS } else { "" };
-        tx.execute(&format!("{MARK_SPLITS_PROCESSED}{skip_locked}"), &[Arg::rows(split.iter().map(|row| row.str(0)))]).await?;
+        mark_due(&mut tx, split.iter().flat_map(|one| [&one.person_key, &one.other_key]).collect()).await?;
+        foreign::mark_splits_supervised(&mut tx, &split).await?;
         tx.commit().await
     }
 
@@ -206,36 +199,36 @@ impl RuleEngine {
         reopened: &[String],
         found: &mut Findings,
     ) -> Result<(Vec<String>, Rows), Error> {
-        let sql = "SELECT id, rule, object_id, state FROM alert WHERE object_id IN (SELECT value ->> 0 FROM {rows}) \
-                   AND COALESCE(state IN ('open', 'closed'), FALSE)";
         let evaluated = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
-        let mut open = self.store.read(sql, &[Arg::rows(evaluated)]).await?;
-        open.retain(|row| row.str(3) == "open" || reopened.iter().any(|id| id == row.str(0)));
+        let mut open = foreign::open_or_closed_alerts(&self.store, evaluated.collect()).await?;
+        open.retain(|stored| stored.is_open || reopened.contains(&stored.id));
         let is_evaluated =
             |rule: &str| self.rules.iter().any(|known| known.definition.id == rule) && !found.failed.contains_key(rule);
         // Recheck alerts that accumulate causes too. A cause may no longer apply, such as a namesake's death, and part of a
         // household is not enough to tell.
         let needs_recheck = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::accumulates_causes(&self.rules, alert));
-        let mut candidates: Vec<_> = open.iter().filter(|row| is_evaluated(row.str(1)) && needs_recheck(row.str(0))).collect();
+        let mut candidates: Vec<_> =
+            open.iter().filter(|stored| is_evaluated(&stored.rule) && needs_recheck(&stored.id)).collect();
         if !candidates.is_empty() {
             // The alert may still hold with the facts of a person outside this batch.
-            let objects: Vec<String> = candidates.iter().map(|row| row.text(2)).collect();
+            let objects: Vec<String> = candidates.iter().map(|stored| stored.object_id.clone()).collect();
             let all = gather_around(&self.store, &self.keys, &objects).await?;
             let rechecked = self.evaluate_batch(&all);
-            candidates.retain(|row| !all.undecryptable.contains(row.str(2)));
+            candidates.retain(|stored| !all.undecryptable.contains(&stored.object_id));
             // An alert that still holds is updated to its current causes.
             let holding = candidates
                 .iter()
-                .filter_map(|row| rechecked.alerts.get(row.str(0)))
+                .filter_map(|stored| rechecked.alerts.get(&stored.id))
                 .filter(|alert| causes::accumulates_causes(&self.rules, alert));
             found.alerts.extend(holding.map(|alert| (alert.id.clone(), alert.clone())));
-            candidates.retain(|row| {
-                let holds = found.alerts.contains_key(row.str(0)) || rechecked.alerts.contains_key(row.str(0));
-                !holds && !rechecked.failed.contains_key(row.str(1)) && !rechecked.skipped.contains(row.str(0))
+            candidates.retain(|stored| {
+                let holds = found.alerts.contains_key(&stored.id) || rechecked.alerts.contains_key(&stored.id);
+                !holds && !rechecked.failed.contains_key(&stored.rule) && !rechecked.skipped.contains(&stored.id)
             });
         }
-        let unmatched: Rows = open.iter().filter(|row| row.str(1) == alert::NUMBER_NOT_USED).map(|row| row.str(2)).collect();
-        Ok((candidates.into_iter().map(|row| row.text(0)).collect(), unmatched))
+        let unmatched: Rows =
+            open.iter().filter(|stored| stored.rule == alert::NUMBER_NOT_USED).map(|stored| &stored.object_id).collect();
+        Ok((candidates.into_iter().map(|stored| stored.id.clone()).collect(), unmatched))
     }
 
     /// Evaluates the rules against all stored facts without raising alerts.

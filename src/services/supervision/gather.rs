@@ -11,8 +11,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
-use super::unit::{Link, LinkedObjects, LoadedFact, MAX_FACTS_PER_PERSON, PersonFacts, PersonObjects, unit};
-use db::{Arg, Error, Rows, Store};
+use super::{
+    foreign::{self, SupervisedFact},
+    repository,
+    unit::{Link, LinkedObjects, LoadedFact, MAX_FACTS_PER_PERSON, PersonFacts, PersonObjects, unit},
+};
+use db::{Error, Rows, Store};
 use identity::index::shared;
 use links::{Links, load_linked_objects};
 use model::china::name;
@@ -33,17 +37,15 @@ pub(super) async fn gather_around(store: &Store, keys: &Keys, objects: &[String]
     let (mut linked, mut links) = (LinkedObjects::default(), Links::default());
     links.read(store, objects, true).await?;
     load_linked_objects(store, links.all.values().flatten(), &mut linked).await?;
-    let (persons, nameless) = (affected_persons(store, objects, &linked).await?, objects_without_persons(store, objects).await?);
-    gather_with(store, keys, (&persons, &nameless), linked).await
+    let (persons, nameless) =
+        (affected_persons(store, objects, &linked).await?, foreign::objects_without_persons(store, objects).await?);
+    gather_with(store, keys, &persons, &nameless, linked).await
 }
 
 /// Returns the persons that these objects, or objects linked to them, name or used to name.
 async fn affected_persons(store: &Store, objects: &[String], linked: &LinkedObjects) -> Result<Vec<String>, Error> {
     let all: BTreeSet<&String> = objects.iter().chain(linked.values().flatten()).collect();
-    // `CROSS JOIN` forces SQLite to start with the few requested objects instead of all person links.
-    let sql = "SELECT DISTINCT COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
-               LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.kind = 'person'";
-    Ok(store.read(sql, &[Arg::rows(all)]).await?.iter().map(|row| row.text(0)).collect())
+    repository::persons_named_by(store, all).await
 }
 
 /// Extends `first` with the other changed facts of the same persons, and returns them with their due times.
@@ -51,13 +53,9 @@ async fn affected_persons(store: &Store, objects: &[String], linked: &LinkedObje
 /// Each batch reads all of a person's facts, so changes that arrived together should be evaluated together. The limit is the
 /// number of facts that rules see per person. With a lower limit, the person would be evaluated repeatedly.
 pub(super) async fn due_of_same_persons(store: &Store, first: Vec<(String, i64)>) -> Result<BTreeMap<String, i64>, Error> {
-    let sql = "SELECT f.object_id, f.due FROM (SELECT DISTINCT l.value FROM (SELECT value ->> 0 AS id FROM {rows}) g \
-                 CROSS JOIN fact_link l WHERE l.object_id = g.id AND l.kind = 'person' AND l.gone = 0) p \
-               CROSS JOIN fact_link o CROSS JOIN fact f \
-               WHERE o.kind = 'person' AND o.value = p.value AND f.object_id = o.object_id AND COALESCE(f.due > 0, FALSE) LIMIT $2";
     let limit = i64::try_from(MAX_FACTS_PER_PERSON).unwrap_or(i64::MAX);
-    let related = store.read(sql, &[Arg::rows(first.iter().map(|(object, _)| object)), limit.into()]).await?;
-    Ok(related.iter().map(|row| (row.text(0), row.int(1))).chain(first).collect())
+    let related = foreign::due_of_same_persons(store, first.iter().map(|(object, _)| object).collect(), limit).await?;
+    Ok(related.into_iter().chain(first).collect())
 }
 
 /// Returns the changed facts of units with more than `crowd` facts. This also finds bank lines, which name nobody and are
@@ -68,27 +66,19 @@ pub(super) async fn due_of_crowds(store: &Store, batch: &FactBatch, crowd: usize
     if objects.is_empty() {
         return Ok(Vec::new());
     }
-    let sql =
-        "SELECT f.object_id, f.due FROM {rows} CROSS JOIN fact f WHERE f.object_id = value ->> 0 AND COALESCE(f.due > 0, FALSE)";
-    Ok(store.read(sql, &[objects.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
-}
-
-/// Returns the objects that name no person.
-async fn objects_without_persons(store: &Store, objects: &[String]) -> Result<Vec<String>, Error> {
-    let sql = "SELECT f.object_id FROM fact f WHERE f.object_id IN (SELECT value ->> 0 FROM {rows}) \
-               AND NOT EXISTS (SELECT 1 FROM fact_link l WHERE l.object_id = f.object_id AND l.kind = 'person' AND l.gone = 0)";
-    Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
+    foreign::due_among(store, objects).await
 }
 
 /// Loads all facts of these persons and objects.
 pub(super) async fn gather(store: &Store, keys: &Keys, persons: &[String], objects: &[String]) -> Result<FactBatch, Error> {
-    gather_with(store, keys, (persons, objects), LinkedObjects::default()).await
+    gather_with(store, keys, persons, objects, LinkedObjects::default()).await
 }
 
 async fn gather_with(
     store: &Store,
     keys: &Keys,
-    (persons, objects): (&[String], &[String]),
+    persons: &[String],
+    objects: &[String],
     mut linked: LinkedObjects,
 ) -> Result<FactBatch, Error> {
     let own = objects_of_persons(store, persons).await?;
@@ -117,54 +107,46 @@ async fn gather_with(
 /// Returns the objects that name each person under any current or former key, including possible duplicates with the same ID
 /// number.
 async fn objects_of_persons(store: &Store, persons: &[String]) -> Result<BTreeMap<String, PersonObjects>, Error> {
-    let sql = "WITH asked AS (SELECT value ->> 0 AS id, value ->> 1 AS k FROM {rows}), \
-               same AS (SELECT id, k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \
-               SELECT s.id, s.k, l.object_id FROM same s CROSS JOIN fact_link l \
-               WHERE l.kind = 'person' AND l.value = s.k AND l.gone = 0 ORDER BY l.object_id";
     let (pairs, wanted) = (shared::pairs(store, persons).await?, persons.iter().collect::<BTreeSet<_>>());
     let others = pairs.iter().flat_map(|[one, other]| [(one, other), (other, one)]).filter(|(one, _)| wanted.contains(one));
-    let keys = Arg::rows(persons.iter().zip(persons).chain(others));
+    let keys: Vec<_> = persons.iter().zip(persons).chain(others).collect();
     let mut own: BTreeMap<String, PersonObjects> = BTreeMap::new();
-    for row in store.read(sql, &[keys]).await? {
-        let person = own.entry(row.text(0)).or_default();
-        person.keys.insert(row.text(1));
-        person.objects.push(row.text(2));
+    for named in repository::objects_naming(store, &keys).await? {
+        let person = own.entry(named.person).or_default();
+        person.keys.insert(named.key);
+        person.objects.push(named.object_id);
     }
     Ok(own)
 }
 
 async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Links) -> Result<Vec<LoadedFact>, Error> {
-    let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted, at, due, deleted_on FROM fact \
-               WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
-    let read = store.read(sql, &[Arg::rows(ids.iter().copied())]).await?;
-    let load = |row: &db::Row| {
-        let decrypted = db::sealed::json::<Value>(keys, row.str(6));
-        let (is_undecryptable, mut body) = (decrypted.is_err(), decrypted.unwrap_or_default());
-        let [all, former] = [&links.all, &links.former].map(|links| links.get(row.str(0)).map_or(&[][..], Vec::as_slice));
+    let load = |stored: SupervisedFact| {
+        let (is_undecryptable, mut body) = (stored.body.is_none(), stored.body.unwrap_or_default());
+        let [all, former] = [&links.all, &links.former].map(|links| links.get(&stored.object_id).map_or(&[][..], Vec::as_slice));
         let present: Vec<&Link> = all.iter().filter(|link| !former.contains(link)).collect();
         let mut earlier = past::earlier_cases(&mut body);
         earlier.iter_mut().chain([&mut body]).for_each(|body| add_derived_fields(body, &present));
         let former_accounts = past::former_accounts(&mut body);
-        if row.int(7) != 0 && !row.str(10).is_empty() {
-            body["deleted_on"] = Value::String(row.text(10));
+        if stored.deleted && !stored.deleted_on.is_empty() {
+            body["deleted_on"] = Value::String(stored.deleted_on);
         }
         LoadedFact {
             is_undecryptable,
-            object_id: row.text(0),
-            dataset: row.text(1),
-            system: row.text(2),
-            subject: row.text(3),
-            division: row.text(4),
-            event_id: row.text(5),
+            object_id: stored.object_id,
+            dataset: stored.dataset,
+            system: stored.system,
+            subject: stored.subject,
+            division: stored.division,
+            event_id: stored.event_id,
             body,
             earlier,
             former_accounts,
-            deleted: row.int(7) != 0,
-            at: row.int(8),
-            is_new: row.int(9) == row.int(8),
+            deleted: stored.deleted,
+            at: stored.at,
+            is_new: stored.due == stored.at,
         }
     };
-    Ok(read.iter().map(load).collect())
+    Ok(foreign::facts_to_supervise(store, keys, ids).await?.into_iter().map(load).collect())
 }
 
 /// Adds derived fields for rule conditions: keyed hashes of the account, household and certificates, and the name's

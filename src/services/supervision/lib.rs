@@ -11,17 +11,19 @@ mod causes;
 mod condition_input;
 pub mod engine;
 mod evaluate;
+mod foreign;
 mod gather;
 pub mod list;
 mod pages;
 pub mod removed;
+mod repository;
 pub mod rule;
 mod rule_lint;
 pub mod score;
-mod task;
 #[cfg(test)]
 mod tests;
 mod unit;
+pub mod upgrade;
 mod view;
 
 use errors::Code;

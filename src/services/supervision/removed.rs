@@ -5,40 +5,30 @@
 
 use serde_json::json;
 
-use super::{actions::CHAIN, rule::Rule};
-use db::{Arg, Error, Store};
+use super::{actions::CHAIN, foreign, rule::Rule};
+use db::{Error, Store};
 use errors::Code;
 use ledger::{Entry, Kind, chain};
 use model::clock;
 use settings::keys::Keys;
 use telemetry::log::redact_numbers;
-use versions::facts::alert::{KEY_REUSED, NUMBER_NOT_USED};
+
+pub use super::rule::BUILT_IN_FINDINGS;
 
 /// A rule has open alerts but no file, or the rule to retire is not such a rule.
 pub const REMOVED: Code = Code::new(7307);
 
-/// The IDs of findings that the hub raises itself, without a rule file.
-pub const BUILT_IN_FINDINGS: [&str; 7] =
-    ["illegal-step", "step-skipped", "publicity-short", "unknown-state", NUMBER_NOT_USED, KEY_REUSED, "service-overdue"];
-
 /// The action name in an alert's history, and the decision name in the ledger.
 pub const RETIRED: &str = "rule-retired";
-
-/// Ends up to 1,000 open alerts of a rule, so that routers are not blocked for long.
-const END: &str = "UPDATE alert SET state = 'gone', changed_at = $2 WHERE COALESCE(state = 'open', FALSE) \
-     AND id IN (SELECT a.id FROM alert a WHERE a.state = 'open' AND a.rule = $1 LIMIT 1000) RETURNING id";
-const ACT: &str = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
-     SELECT id, (SELECT COALESCE(MAX(seq), 0) + 1 FROM alert_act WHERE alert_id = alert.id), changed_at, $2, $3, $4 \
-     FROM alert WHERE id IN (SELECT value ->> 0 FROM {rows})";
 
 /// Lists the rules that have open alerts but are neither in `rules` nor built in, with their alert counts.
 ///
 /// # Errors
 /// The database failed.
 pub async fn orphaned_alert_counts(store: &Store, rules: &[Rule]) -> Result<Vec<(String, i64)>, Error> {
-    let rows = store.read("SELECT rule, COUNT(*) FROM alert WHERE state = 'open' GROUP BY rule ORDER BY rule", &[]).await?;
+    let counts = foreign::open_alerts_by_rule(store).await?;
     let is_known = |id: &str| BUILT_IN_FINDINGS.contains(&id) || rules.iter().any(|rule| rule.definition.id == id);
-    Ok(rows.iter().filter(|row| !is_known(row.str(0))).map(|row| (row.text(0), row.int(1))).collect())
+    Ok(counts.into_iter().filter(|(rule, _)| !is_known(rule)).collect())
 }
 
 /// Ends a rule's open alerts and returns their number. They become `gone` and not `closed`, so the rule reopens them if it
@@ -50,12 +40,11 @@ pub async fn retire(store: &Store, keys: &Keys, rule: &str, by: &str, reason: &s
     let mut all = 0;
     loop {
         let mut tx = store.begin().await?;
-        let ended = tx.read(END, &[rule.into(), clock::millis().into()]).await?;
+        let ended = foreign::end_alerts_of_rule(&mut tx, rule).await?;
         if ended.is_empty() {
             return Ok(all);
         }
-        let ids = Arg::rows(ended.iter().map(|row| row.str(0)));
-        tx.execute(ACT, &[ids, by.into(), RETIRED.into(), keys.seal(reason.as_bytes()).into()]).await?;
+        foreign::append_act_to_alerts(&mut tx, &ended, by, RETIRED, keys.seal(reason.as_bytes())).await?;
         let entry = Entry {
             kind: Kind::Decided,
             event_id: rule.to_owned(),

@@ -7,14 +7,29 @@ use serde_json::Value;
 
 use super::{
     BAD_CONDITION, BAD_RULE, CONDITION_FAILED,
-    removed::BUILT_IN_FINDINGS,
     rule_lint::{self, FIELDS_DOC_HINT},
-    view::SharingKey,
 };
 use errors::Fault;
 use mapping::{ConditionInput, MapContext, MapRuntime, Mapper};
 use model::schema::SchemaRegistry;
-use versions::facts::{FIELDS, fields_of};
+use versions::facts::{
+    FIELDS,
+    alert::{KEY_REUSED, NUMBER_NOT_USED},
+    fields_of,
+};
+
+/// A field by which a rule's `sharing` groups facts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum SharingKey {
+    Account,
+    Household,
+    Certificates,
+}
+
+/// The IDs of findings that the hub raises itself, without a rule file.
+pub const BUILT_IN_FINDINGS: [&str; 7] =
+    ["illegal-step", "step-skipped", "publicity-short", "unknown-state", NUMBER_NOT_USED, KEY_REUSED, "service-overdue"];
 
 /// The rules embedded in the binary. A rules folder replaces all of them.
 const BUILT_IN: [(&str, &str); 15] = [

@@ -8,10 +8,9 @@ use std::{
 };
 
 use rustc_hash::FxHashMap;
-use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::rule::Rule;
+use super::rule::{Rule, SharingKey};
 use errors::Fault;
 use mapping::ConditionInput;
 
@@ -72,15 +71,6 @@ impl<'a> ConditionFacts<'a> {
         };
         successors(Some(GROWTH), |size| Some(size * GROWTH)).take_while(|size| *size < records.len()).map(sample).collect()
     }
-}
-
-/// A field by which a rule's `sharing` groups facts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum SharingKey {
-    Account,
-    Household,
-    Certificates,
 }
 
 impl SharingKey {

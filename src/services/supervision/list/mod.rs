@@ -1,15 +1,96 @@
-//! Lists alerts. The database does all filtering, sorting, counting and paging, so a page reads only its own rows.
+//! Reads alerts as work items. The database does all filtering, sorting, counting and paging, so a page reads only its own rows.
 
-use db::{Arg, Error, Row, Store};
-use model::china::division;
+use std::{collections::BTreeMap, ops::Range};
 
-mod order;
-mod search;
+use serde_json::{Value, json};
+
+use db::{Arg, Backend, Error, Row, Store};
+use model::{
+    china::{division, workday},
+    clock,
+};
+use versions::facts::alert;
+
 #[cfg(test)]
 mod tests;
 
-pub use order::AlertOrder;
-pub use search::{MAX_RESULTS, SearchMatches, tasks};
+const COLUMNS: &str = "id, rule, severity, state, division, system, person_key, amount, at, officer, handed, due_on, owner";
+
+/// An alert as shown in a work list.
+#[derive(Debug, Clone)]
+pub struct AlertTask {
+    pub id: String,
+    pub rule: String,
+    pub severity: String,
+    pub state: String,
+    pub division: String,
+    pub system: String,
+    pub person_key: String,
+    /// The amount at stake, in fen.
+    pub amount: i64,
+    pub at: i64,
+    pub officer: String,
+    /// The code prefix of the township to which the alert was delegated, or empty.
+    pub delegated_to: String,
+    /// The due date.
+    pub due_on: String,
+    /// The responsible division.
+    pub owner: String,
+    /// A digest of the alert's causes. `None` in lists.
+    pub causes: Option<String>,
+    /// The number of actions taken on the alert. Always 0 in lists.
+    pub acts: i64,
+}
+
+impl AlertTask {
+    fn of(row: &Row) -> Self {
+        let (severity, at, due_on) = (row.text(2), row.int(8), row.text(11));
+        Self {
+            id: row.text(0),
+            rule: row.text(1),
+            state: row.text(3),
+            division: row.text(4),
+            system: row.text(5),
+            person_key: row.text(6),
+            amount: row.int(7),
+            officer: row.text(9),
+            delegated_to: row.text(10),
+            owner: row.text(12),
+            causes: None,
+            acts: 0,
+            due_on: if due_on.is_empty() { due_date(&severity, at) } else { due_on },
+            severity,
+            at,
+        }
+    }
+}
+
+/// Returns the due date of an alert of this severity that was raised at `at`.
+pub fn due_date(severity: &str, at: i64) -> String {
+    let found = clock::second_of(at);
+    clock::iso_date(workday::add_workdays(found.date(), alert::workdays(severity)))
+}
+
+/// An alert with its evidence.
+pub struct AlertDetail {
+    /// The alert with its number of actions.
+    pub task: AlertTask,
+    /// The evidence as JSON.
+    pub evidence: String,
+}
+
+/// Loads one alert.
+///
+/// # Errors
+/// The database failed.
+pub async fn detail(store: &Store, id: &str) -> Result<Option<AlertDetail>, Error> {
+    let sql =
+        format!("SELECT {COLUMNS}, evidence, (SELECT COUNT(*) FROM alert_act WHERE alert_id = $1) FROM alert WHERE id = $1");
+    let rows = store.read(&sql, &[id.into()]).await?;
+    Ok(rows
+        .first()
+        .map(|row| AlertDetail { task: AlertTask { acts: row.int(14), ..AlertTask::of(row) }, evidence: row.text(13) }))
+}
 
 /// Filters alerts by state, rule and division. A division also matches alerts delegated to it. An empty field matches
 /// everything.
@@ -133,5 +214,283 @@ impl AlertFilter {
         args.push(day.into());
         let sql = format!("SELECT COUNT(*) FROM alert WHERE {condition} AND due_on <= ${}", args.len());
         Ok(store.read(&sql, &args).await?.first().map_or(0, |row| row.int(0)))
+    }
+}
+
+/// The sort order of an alert list.
+#[derive(Debug, Clone, Copy)]
+pub enum AlertOrder<'a> {
+    DueDate,
+    Amount,
+    /// Sort by a column, given its values in the desired order with their alert counts.
+    Names(SortColumn, &'a [(String, i64)]),
+}
+
+/// A restriction of a column to some values, with the number of matching alerts.
+type ColumnValues<'a> = (SortColumn, &'a [&'a str], usize);
+
+impl AlertFilter {
+    /// Returns the alerts at the positions `range` of the sorted list. `descending` sorts descending.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn page(
+        &self,
+        store: &Store,
+        order: AlertOrder<'_>,
+        descending: bool,
+        range: Range<usize>,
+    ) -> Result<Vec<AlertTask>, Error> {
+        match order {
+            AlertOrder::DueDate => self.read(store, ["due_on", "at", "id"], descending, range, None).await,
+            AlertOrder::Amount => self.read(store, ["amount", "at", "id"], descending, range, None).await,
+            AlertOrder::Names(column, names) => self.by_names(store, column, names, descending, range).await,
+        }
+    }
+
+    /// Reads a range of rows in an order that an index supports.
+    async fn read(
+        &self,
+        store: &Store,
+        by: [&str; 3],
+        descending: bool,
+        range: Range<usize>,
+        of: Option<ColumnValues<'_>>,
+    ) -> Result<Vec<AlertTask>, Error> {
+        let (sql, args) = self.statement(by, descending, range, of);
+        Ok(store.read(&sql, &args).await?.iter().map(AlertTask::of).collect())
+    }
+
+    /// Builds the SQL and parameters for [`Self::read`].
+    fn statement(
+        &self,
+        by: [&str; 3],
+        descending: bool,
+        range: Range<usize>,
+        of: Option<ColumnValues<'_>>,
+    ) -> (String, Vec<Arg>) {
+        let (mut condition, mut args) = self.condition(false);
+        let mut by = by.to_vec();
+        if let Some((column, names, count)) = of {
+            let params = names.iter().map(|name| {
+                args.push((*name).into());
+                format!("${}", args.len())
+            });
+            let params: Vec<String> = params.collect();
+            let is = if let [param] = params.as_slice() { format!("= {param}") } else { format!("IN ({})", params.join(", ")) };
+            if column == SortColumn::Division {
+                // The division index already has each division's alerts in this order.
+                condition.push_str(&format!(" AND alert.division {is}"));
+                by.insert(0, column.name());
+            } else if column == SortColumn::Rule && count <= RARE && self.division.is_empty() {
+                // The `ORDER BY` steers the planner to the rule index, and the limit allows for a stale count. Not used with
+                // a division filter, because a rule that is rare there may be frequent elsewhere, and all those rows would be
+                // read.
+                let rare = format!("{condition} AND alert.rule {is} ORDER BY alert.rule, alert.severity LIMIT {}", 10 * RARE);
+                condition = format!("id IN (SELECT id FROM (SELECT alert.id AS id FROM alert WHERE {rare}) AS rare)");
+            } else {
+                // `|| ''` stops the planner from using the column's index and sorting all its rows, since the sort order has
+                // its own index.
+                condition.push_str(&format!(" AND alert.{} || '' {is}", column.name()));
+            }
+        }
+        let order =
+            by.iter().map(|name| format!("{name} {}", if descending { "DESC" } else { "ASC" })).collect::<Vec<_>>().join(", ");
+        let number = |number: usize| i64::try_from(number).unwrap_or(i64::MAX);
+        let (limit, offset) = (number(range.len()), number(range.start));
+        (format!("SELECT {COLUMNS} FROM alert WHERE {condition} ORDER BY {order} LIMIT {limit} OFFSET {offset}"), args)
+    }
+
+    /// Reads a page sorted by a column's values. Values that lie entirely on the page are read together, and the partial
+    /// first and last values separately.
+    async fn by_names(
+        &self,
+        store: &Store,
+        column: SortColumn,
+        names: &[(String, i64)],
+        descending: bool,
+        range: Range<usize>,
+    ) -> Result<Vec<AlertTask>, Error> {
+        let by = ["due_on", "at", "id"];
+        let (mut tasks, mut whole, mut start) = (Vec::new(), Vec::new(), 0);
+        let mut order: Vec<&(String, i64)> = names.iter().collect();
+        if descending {
+            order.reverse();
+        }
+        for (name, count) in &order {
+            let end = start + usize::try_from(*count).unwrap_or_default();
+            let (from, to) = (range.start.max(start), range.end.min(end));
+            if from == start && to == end {
+                whole.push(name.as_str());
+            } else if from < to {
+                let of = Some((column, &[name.as_str()][..], end - start));
+                tasks.extend(self.read(store, by, descending, from - start..to - start, of).await?);
+            }
+            start = end;
+        }
+        for chunk in whole.chunks(MAX_NAMES) {
+            tasks.extend(self.read(store, by, descending, 0..range.len(), Some((column, chunk, range.len()))).await?);
+        }
+        let rank: BTreeMap<&str, usize> = order.iter().enumerate().map(|(rank, (name, _))| (name.as_str(), rank)).collect();
+        let rank = |task: &AlertTask| rank.get(value(task, column)).copied().unwrap_or_default();
+        tasks.sort_by(|one, other| {
+            let by = (&one.due_on, one.at, &one.id).cmp(&(&other.due_on, other.at, &other.id));
+            rank(one).cmp(&rank(other)).then(if descending { by.reverse() } else { by })
+        });
+        Ok(tasks)
+    }
+}
+
+/// Maximum values in one `IN` list, because statements have a parameter limit.
+const MAX_NAMES: usize = 500;
+/// Up to this many alerts, sorting them is faster than finding them among all others.
+const RARE: usize = 2_000;
+
+fn value(task: &AlertTask, column: SortColumn) -> &str {
+    match column {
+        SortColumn::Severity => &task.severity,
+        SortColumn::Rule => &task.rule,
+        SortColumn::Division => &task.division,
+        SortColumn::Officer => &task.officer,
+    }
+}
+
+/// Maximum number of alerts that a search returns.
+pub const MAX_RESULTS: usize = 1_000;
+
+/// The field values that a search term matches. An alert matches if it has any of them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SearchMatches {
+    pub rules: Vec<String>,
+    pub severities: Vec<String>,
+    /// Division code prefixes.
+    pub divisions: Vec<String>,
+    pub officers: Vec<String>,
+    /// A prefix of the due date.
+    pub due: String,
+    /// A half-open range of amounts in fen.
+    pub amount: Option<(i64, i64)>,
+}
+
+impl AlertFilter {
+    /// Returns the IDs of up to [`MAX_RESULTS`] matching alerts, ordered by due date. Each field is searched through its own
+    /// index with the same limit.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn search_ids(&self, store: &Store, found: &SearchMatches) -> Result<Vec<String>, Error> {
+        let Some((sql, args)) = self.search_sql(store.backend(), found) else { return Ok(Vec::new()) };
+        Ok(store.read(&sql, &args).await?.iter().map(|row| row.text(0)).collect())
+    }
+
+    /// Builds the SQL and parameters for [`Self::search_ids`]. Returns `None` if the term matches no field.
+    fn search_sql(&self, backend: Backend, found: &SearchMatches) -> Option<(String, Vec<Arg>)> {
+        let found = found.within(&self.division);
+        let (condition, mut args) = self.condition(false);
+        // `$2` is the state in both conditions.
+        let (state, _) = Self { state: self.state.clone(), ..Self::default() }.condition(false);
+        // Only SQLite needs the hint, because it prefers scanning an index that covers the ID. With the hint, PostgreSQL
+        // would sort all matches, and with a division filter both would read other divisions' rows.
+        let by_rule = backend == Backend::Sqlite && self.division.is_empty();
+        let subqueries = found.subqueries(&condition, &state, by_rule);
+        if subqueries.is_empty() {
+            return None;
+        }
+        args[0] = Value::Array(found.rows()).to_string().into();
+        let subqueries = subqueries.join(" UNION ");
+        Some((format!("SELECT id FROM alert WHERE id IN ({subqueries}) ORDER BY due_on, at, id LIMIT {MAX_RESULTS}"), args))
+    }
+}
+
+/// Loads alerts by ID, ordered by due date.
+///
+/// # Errors
+/// The database failed.
+pub async fn tasks(store: &Store, ids: &[String]) -> Result<Vec<AlertTask>, Error> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let sql = format!("SELECT {COLUMNS} FROM alert WHERE id IN (SELECT value ->> 0 FROM {{rows}}) ORDER BY due_on, at, id");
+    let ids = Arg::rows(ids.iter().map(String::as_str));
+    Ok(store.read(&sql, &[ids]).await?.iter().map(AlertTask::of).collect())
+}
+
+/// Returns SQL for the distinct rules that have alerts in a state, using one index lookup per rule (a loose index scan).
+fn rules(state: &str) -> String {
+    format!(
+        "WITH RECURSIVE had (rule) AS (SELECT MIN(alert.rule) FROM alert WHERE {state} UNION ALL \
+         SELECT (SELECT MIN(alert.rule) FROM alert WHERE {state} AND alert.rule > had.rule) FROM had WHERE had.rule IS NOT NULL) \
+         SELECT rule FROM had"
+    )
+}
+
+/// Like `rules`, for the distinct divisions under the matched prefixes. With a range join, PostgreSQL would read all alerts
+/// once per prefix.
+fn divisions(state: &str) -> String {
+    let first = format!("(SELECT MIN(alert.division) FROM alert WHERE {state} AND alert.division");
+    format!(
+        "WITH RECURSIVE had (division, last) AS (SELECT {first} >= value ->> 1), value ->> 2 FROM {{rows}} \
+         WHERE value ->> 0 = 'division' UNION ALL SELECT {first} > had.division), had.last FROM had WHERE had.division <= had.last) \
+         SELECT division FROM had WHERE division <= last"
+    )
+}
+
+impl SearchMatches {
+    /// Restricts the matched prefixes to a division, or for a township to its county, from which alerts are delegated. Each
+    /// division with alerts costs an index lookup, whether or not the list may show it.
+    fn within(&self, division: &str) -> Self {
+        let scope = division.get(.."220101".len()).unwrap_or(division);
+        let shared = self.divisions.iter().filter(|prefix| prefix.starts_with(scope) || scope.starts_with(prefix.as_str()));
+        let divisions = shared.map(|prefix| if prefix.len() < scope.len() { scope.to_owned() } else { prefix.clone() }).collect();
+        Self { divisions, ..self.clone() }
+    }
+
+    /// Returns all matched values as rows, each tagged with its field name.
+    fn rows(&self) -> Vec<Value> {
+        let texts = [("rule", &self.rules), ("severity", &self.severities), ("officer", &self.officers)];
+        let texts = texts.into_iter().flat_map(|(name, values)| values.iter().map(move |value| json!([name, value])));
+        let ranges = self.divisions.iter().map(|digits| {
+            let [first, last] = division::range(digits);
+            json!(["division", first, last])
+        });
+        texts.chain(ranges).collect()
+    }
+
+    /// Returns the first and last date that have the prefix `due`.
+    fn days(&self) -> Option<[String; 2]> {
+        let rest = |whole: &str| whole.get(self.due.len()..).map(|rest| format!("{}{rest}", self.due));
+        (!self.due.is_empty()).then(|| Some([rest("0000-00-00")?, rest("9999-99-99")?])).flatten()
+    }
+
+    /// Returns one subquery per matched field. `state` is the state part of `condition`. `by_rule` steers the planner to the
+    /// index on rule and severity.
+    fn subqueries(&self, condition: &str, state: &str, by_rule: bool) -> Vec<String> {
+        let select = |is: &str| {
+            format!("SELECT id FROM (SELECT alert.id AS id FROM alert WHERE {condition} AND {is} LIMIT {MAX_RESULTS}) AS found")
+        };
+        let of = |name: &str| format!("alert.{name} IN (SELECT value ->> 1 FROM {{rows}} WHERE value ->> 0 = '{name}')");
+        let (mut rule, mut severity) = (of("rule"), of("severity"));
+        if by_rule {
+            rule.push_str(" ORDER BY alert.rule");
+            severity = format!("alert.rule IN ({}) AND {severity} ORDER BY alert.rule", rules(state));
+        }
+        let named = [
+            (&self.rules, rule),
+            (&self.severities, severity),
+            (&self.officers, format!("alert.officer <> '' AND {}", of("officer"))),
+            (&self.divisions, format!("alert.division IN ({})", divisions(state))),
+        ];
+        let named = named.into_iter().filter(|(values, _)| !values.is_empty()).map(|(_, is)| is);
+        named.chain(self.day_or_money()).map(|is| select(&is)).collect()
+    }
+
+    /// Returns the conditions on due date and amount.
+    fn day_or_money(&self) -> Vec<String> {
+        // The dates are inlined in the SQL, so accept only digits and hyphens.
+        let plain = |day: &String| day.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
+        let days = self.days().filter(|days| days.iter().all(plain));
+        let days = days.map(|[first, last]| format!("alert.due_on >= '{first}' AND alert.due_on <= '{last}'"));
+        let money = self.amount.map(|(from, to)| format!("alert.amount >= {from} AND alert.amount < {to}"));
+        days.into_iter().chain(money).collect()
     }
 }

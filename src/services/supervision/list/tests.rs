@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{order::value, *};
-use crate::actions::AlertTask;
+use super::*;
 
 /// Creates sixty alerts with repeating severities, rules, divisions and officers, and ten different due dates.
 async fn sixty() -> (tempfile::TempDir, Store) {
