@@ -21,7 +21,6 @@ use model::{
     clock,
     event::in_groups,
 };
-use supervision::actions;
 use telemetry::log::redact_numbers;
 
 /// Name of the console's hash chain in the ledger.
@@ -102,8 +101,7 @@ impl Console {
     }
 }
 
-/// Background loop that keeps the name index of persons up to date and fills in the due dates of alerts from earlier
-/// versions. It ends when the console is dropped.
+/// Background loop that keeps the name index of persons up to date. It ends when the console is dropped.
 pub(super) async fn run_name_indexing(console: Weak<Console>) {
     loop {
         let Some(console) = console.upgrade() else { return };
@@ -114,12 +112,8 @@ pub(super) async fn run_name_indexing(console: Weak<Console>) {
             }),
             Err(_) => return,
         };
-        let undated = actions::backfill_due_dates(&console.hub.store).await.unwrap_or_else(|error| {
-            tracing::debug!(%error, "cannot set the due dates of alerts");
-            false
-        });
         drop(console);
-        tokio::time::sleep(if more || undated { BUSY_PAUSE } else { IDLE_PAUSE }).await;
+        tokio::time::sleep(if more { BUSY_PAUSE } else { IDLE_PAUSE }).await;
     }
 }
 
