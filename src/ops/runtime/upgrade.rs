@@ -16,7 +16,10 @@ use crate::catalog::HubDefinitions;
 
 /// The steps, in the order in which they run. Add new ones at the end, in this form:
 /// `Step { name: "crate.what_it_does", run: |hub| Box::pin(some_crate::upgrade::step(hub.store, hub.keys)) }`.
-const STEPS: &[Step] = &[];
+const STEPS: &[Step] = &[Step {
+    name: "supervision.set_missing_due_dates",
+    run: |hub| Box::pin(supervision::upgrade::set_missing_due_dates(hub.store)),
+}];
 
 /// How long the other processes wait for the owner of a step after its last renewal.
 const LEASE: Duration = Duration::from_secs(15);
