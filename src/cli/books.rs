@@ -69,7 +69,7 @@ async fn write_off(global: &Global, args: &WriteOff) -> anyhow::Result<ExitCode>
     store.migrate().await.map_err(|error| error.fault())?;
     let (key, operator) = (super::load_checked_keys(&config, &store).await?.ledger, args.by.operator_name());
     let (system, date) = (args.system.as_str(), args.date.as_str());
-    let result = writeoff::write_off(&store, &key, (system, date), (operator.as_str(), args.reason.as_str())).await;
+    let result = writeoff::write_off(&store, &key, system, date, operator.as_str(), args.reason.as_str()).await;
     let records = result.map_err(|error| error.fault())?;
     output::say!(
         "{records} records of `{system}` on {date} are written off as lost. The ledger records the operator and the reason"

@@ -121,7 +121,7 @@ impl Worker {
         let chain = Chain::open(&self.store, &format!("deliver.{}", self.subscription), Arc::clone(&self.keys.ledger))
             .await
             .map_err(|error| error.to_string())?
-            .packing(self.keys.packs());
+            .packing(true);
         let mut session = Session { worker: self, chain, cancel };
         let mut tracker =
             PoisonTracker::open(&self.store, "deliver", self.probe.as_ref()).await.map_err(|error| error.to_string())?;

@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use crate::{DeadLetter, State, file};
@@ -22,13 +23,15 @@ const BATCH: Batcher = Batcher { max: 100, enough: 100, wait: Duration::from_sec
 const PAUSE: Duration = Duration::from_secs(5);
 
 /// Consumes the broker's dead-letter queue until cancelled.
-pub async fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) {
-    while !cancel.is_cancelled() {
-        if let Err(reason) = session(bus.as_ref(), &store, &keys, &cancel).await {
-            tracing::debug!(reason, "cannot consume the dead-letter queue, will retry");
-            model::clock::pause(PAUSE, &cancel).await;
+pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        while !cancel.is_cancelled() {
+            if let Err(reason) = session(bus.as_ref(), &store, &keys, &cancel).await {
+                tracing::debug!(reason, "cannot consume the dead-letter queue, will retry");
+                model::clock::pause(PAUSE, &cancel).await;
+            }
         }
-    }
+    })
 }
 
 async fn session(bus: &dyn Bus, store: &Store, keys: &Keys, cancel: &CancellationToken) -> Result<(), String> {

@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use crate::repository;
 use db::{Error, Store};
 use settings::keys::Keys;
 use telemetry::log::redact_numbers;
@@ -36,9 +37,9 @@ const ATTRIBUTES: [&str; 23] = [
 /// Loads a dead letter's body with all record values masked. Member names that may be data are masked too, except those in
 /// `declared`, which the adapter declares for a rejected row.
 pub async fn masked_body(store: &Store, keys: &Keys, id: &str, declared: &[String]) -> Result<Value, Error> {
-    let rows = store.read("SELECT body, code, stage FROM dead WHERE id = $1", &[id.into()]).await?;
-    let Some(bytes) = rows.first().and_then(|row| keys.open(&row.text(0))) else { return Ok(Value::Null) };
-    Ok(masked(&bytes, rows.first().is_some_and(|row| is_event(row.str(1), row.str(2))), declared))
+    let Some(stored) = repository::body(store, id).await? else { return Ok(Value::Null) };
+    let Some(bytes) = keys.open(&stored.body) else { return Ok(Value::Null) };
+    Ok(masked(&bytes, is_event(&stored.code, &stored.stage), declared))
 }
 
 /// Returns whether a dead letter with this code and stage is an event with trustworthy attributes. A row that an adapter

@@ -5,9 +5,9 @@ use rustc_hash::FxHashSet;
 use serde_json::json;
 
 use super::{DeadLetter, State};
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 use errors::Fault;
-use ledger::{Entry, Kind, chain};
+use ledger::{Entry, Kind, arrival, chain};
 use model::event::{
     Event,
     event::{attributes_of, placeholder_event},
@@ -19,13 +19,8 @@ use settings::keys::Keys;
 pub async fn reject(store: &Store, keys: &Keys, records: Vec<(&[u8], Fault)>) -> Result<(), Error> {
     let events: Vec<Event> =
         records.iter().map(|(body, _)| attributes_of(body).unwrap_or_else(|| placeholder_event(body))).collect();
-    let mut rows: Vec<_> = events.iter().map(|event| (&event.occurrence, event.account(), &event.bookdate)).collect();
-    // Sort in the order that [`ledger::arrival`] requires.
-    rows.sort_unstable();
-    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
-               SELECT value ->> 0, value ->> 1, value ->> 2, 'rejected', 0, 0 FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING occurrence";
     let mut tx = store.begin().await?;
-    let mut inserted: FxHashSet<String> = tx.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect();
+    let mut inserted: FxHashSet<String> = arrival::count_rejected(&mut tx, &events).await?.into_iter().collect();
     let (mut dead_letters, mut entries) = (Vec::new(), Vec::new());
     for (event, (body, fault)) in events.iter().zip(records) {
         if inserted.remove(event.occurrence.as_str()) {

@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-use crate::Entry;
-use crate::{Kind, chain::append_shared};
+use crate::{Entry, Kind, chain::append_shared};
 use db::{Error, Tx};
 use model::clock;
 use settings::keys::Keys;

@@ -5,7 +5,6 @@
 //! router and the lanes count the outcome of every occurrence. A record that vanished in between shows up as a gap.
 
 mod close;
-mod counts;
 mod recent;
 
 use std::{
@@ -15,14 +14,17 @@ use std::{
 
 use serde::Serialize;
 
+use crate::repository::{
+    self,
+    books::{Column, DayCount},
+};
 use close::close_all;
 use db::{
     Error, Store,
     process::{self, Process},
 };
 
-pub use counts::TALLIES;
-pub use counts::{merge_tallies, systems};
+pub use crate::repository::books::{TALLIES, merge_tallies, systems};
 pub use recent::{DAYS, RecentBooks};
 
 /// The number of samples that must confirm a gap. They are `PAUSE` apart, and none starts after `MAX_SAMPLING_TIME`.
@@ -91,9 +93,43 @@ type BalanceRows = BTreeMap<(String, String), BalanceRow>;
 /// Reconciles one day or all days. `waiting` is the number of records on the bus that no router has counted yet.
 pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
     // Balance all days before filtering, so that a day's result does not depend on the filter.
-    let mut lines = closed(counts::since(store, "").await?, waiting);
+    let mut lines = closed(load_counts(store, "").await?, waiting);
     lines.retain(|line| date.is_none_or(|date| date == line.date));
     Ok(lines)
+}
+
+/// Loads the counts from `day` on, without computing gaps. An empty string means all days.
+async fn load_counts(store: &Store, day: &str) -> Result<BalanceRows, Error> {
+    let mut lines = BalanceRows::new();
+    for source in repository::books::handed_over_since(store, day).await? {
+        let line = row_of(&mut lines, &source);
+        (line.handed_over, line.refused) = (source.count.records, source.count.rejected);
+    }
+    for arrived in repository::books::arrived_since(store, day).await? {
+        let (line, (column, count)) = (row_of(&mut lines, &arrived), arrived.count);
+        line.arrived += count;
+        match column {
+            Column::Delivered => line.delivered += count,
+            Column::Rejected => line.rejected += count,
+            Column::Parked => line.parked += count,
+            Column::Superseded => line.superseded += count,
+            Column::Duplicate => line.duplicate += count,
+            Column::InFlight => line.in_flight += count,
+        }
+    }
+    for written_off in repository::books::written_off_since(store, day).await? {
+        let line = row_of(&mut lines, &written_off);
+        (line.lost, line.written_off) = (written_off.count, written_off.count);
+    }
+    for rejected in repository::books::rejected_rows_since(store, day).await? {
+        row_of(&mut lines, &rejected).rejected += rejected.count;
+    }
+    Ok(lines)
+}
+
+fn row_of<'a, T>(lines: &'a mut BalanceRows, DayCount { day, system, .. }: &DayCount<T>) -> &'a mut BalanceRow {
+    let new = || BalanceRow { date: day.clone(), system: system.clone(), ..BalanceRow::default() };
+    lines.entry((day.clone(), system.clone())).or_insert_with(new)
 }
 
 fn closed(mut lines: BalanceRows, waiting: u64) -> Vec<BalanceRow> {
@@ -132,10 +168,7 @@ fn confirmed(mut line: BalanceRow, previous: &[BalanceRow]) -> BalanceRow {
 /// Returns the number of records on the bus that no router has counted, as last sampled by a running hub. Includes those that
 /// a silent router may hold until the bus redelivers them.
 pub async fn waiting(store: &Store) -> Result<u64, Error> {
-    let rows = store
-        .read("SELECT COALESCE(CAST(SUM(messages) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'records.%'", &[])
-        .await?;
-    let queued = rows.first().map_or(0, |row| u64::try_from(row.int(0)).unwrap_or(0));
+    let queued = u64::try_from(repository::books::queued_records(store).await?).unwrap_or(0);
     // A database that has not been migrated yet lacks this table.
     let unreported: u64 = process::list(store).await.unwrap_or_default().iter().map(Process::unreported_records).sum();
     Ok(queued + unreported)

@@ -2,19 +2,27 @@
 
 use std::sync::Arc;
 
-use ed25519_dalek::{Signer, SigningKey};
+use ed25519_dalek::SigningKey;
 use serde::Serialize;
 
-use super::{Entry, pack_index::PackIndex, packed, unverified_head};
-use crypto::sha::{framed, sha256};
-use db::{Row, Rows, Store, Tx, pack::Pack};
-use model::{clock, event::unlike_numbers};
+use crate::{
+    Entry,
+    pack_index::PackIndex,
+    packed,
+    repository::chains::{self, NewRows, WriterHead},
+    row::PACK_KIND,
+    unverified_head,
+};
+use db::{Store, Tx, pack::Pack};
+use model::clock;
+
+pub use crate::{
+    row::{GENESIS, row_hash},
+    signature::head_text,
+};
 
 /// Rows between two checkpoints of a chain.
 const CHECKPOINT_EVERY: i64 = 1000;
-
-/// Hash before the first row.
-pub const GENESIS: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 /// The writer of one ledger chain. A concurrent second writer makes this one's commit fail instead of forking the chain.
 pub struct Chain {
@@ -63,17 +71,15 @@ impl Chain {
     pub async fn reload(&mut self, store: &Store) -> Result<(), db::Error> {
         // Reset first. The read may fail too, and without a head row nothing would reject an uncommitted head.
         self.rolled_back();
-        let sql = "SELECT seq, hash, signature FROM ledger_head WHERE chain = $1";
-        let rows = store.read(sql, &[self.name.as_str().into()]).await?;
-        self.continue_from(rows.first());
+        self.continue_from(chains::head(store, &self.name).await?);
         Ok(())
     }
 
-    /// Continues from a head row of `(seq, hash, signature)`, if there is one.
-    fn continue_from(&mut self, head: Option<&Row>) {
+    /// Continues from the stored head, if there is one.
+    fn continue_from(&mut self, head: Option<WriterHead>) {
         if let Some(head) = head {
-            (self.seq, self.hash) = (head.int(0), head.text(1));
-            self.is_foreign = unverified_head::is_foreign(&self.key, &self.name, head);
+            self.is_foreign = unverified_head::is_foreign(&self.key, &self.name, &head);
+            (self.seq, self.hash) = (head.seq, head.hash);
         }
         self.rolled_back();
     }
@@ -93,7 +99,7 @@ impl Chain {
         let at = clock::millis();
         let (old, hash) = self.pending.clone().unwrap_or_else(|| (self.seq, self.hash.clone()));
         let mut appended =
-            PendingRows { chain: &self.name, at, seq: old, hash, rows: Rows::default(), pack_index: PackIndex::default() };
+            PendingRows { chain: &self.name, at, seq: old, hash, rows: NewRows::default(), pack_index: PackIndex::default() };
         let is_foreign = self.is_foreign && self.pending.is_none();
         if is_foreign {
             appended.add_rows(&[unverified_head::entry()]);
@@ -106,13 +112,7 @@ impl Chain {
             }
         }
         let PendingRows { seq, hash, rows, pack_index, .. } = appended;
-        tx.put(
-            "INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
-             SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
-             FROM {rows}",
-            [rows.into(), self.name.as_str().into(), at.into()],
-        )
-        .await?;
+        chains::insert_rows(tx, &self.name, at, rows).await?;
         pack_index.write(tx, &self.name).await?;
         if is_foreign {
             Box::pin(unverified_head::save_checkpoint(tx, &self.name, old, at)).await?;
@@ -129,15 +129,11 @@ impl Chain {
 
     async fn move_head(&mut self, tx: &mut Tx, old: i64, seq: i64, hash: &str, at: i64) -> Result<(), db::Error> {
         let signature = unverified_head::signature(&self.key, &self.name, seq, hash);
-        let args = [self.name.as_str().into(), seq.into(), hash.into(), signature.as_str().into(), old.into()];
-        let sql = "INSERT INTO ledger_head (chain, seq, hash, signature) VALUES ($1, $2, $3, $4) \
-                   ON CONFLICT (chain) DO UPDATE SET seq = excluded.seq, hash = excluded.hash, signature = excluded.signature \
-                   WHERE ledger_head.seq = $5";
-        tx.put_one(sql, args, format!("ledger chain `{}` has another writer", self.name)).await?;
+        let head = WriterHead { seq, hash: hash.to_owned(), signature };
+        chains::move_head(tx, &self.name, old, &head).await?;
         if seq - self.checkpointed >= CHECKPOINT_EVERY {
             self.checkpointed = seq;
-            let args = [self.name.as_str().into(), seq.into(), hash.into(), at.into(), signature.into()];
-            tx.put("INSERT INTO ledger_checkpoint (chain, seq, hash, at, signature) VALUES ($1, $2, $3, $4, $5)", args).await?;
+            chains::insert_checkpoint(tx, &self.name, head, at).await?;
         }
         Ok(())
     }
@@ -156,7 +152,7 @@ struct PendingRows<'c> {
     at: i64,
     seq: i64,
     hash: String,
-    rows: Rows,
+    rows: NewRows,
     pack_index: PackIndex,
 }
 
@@ -168,12 +164,12 @@ impl PendingRows<'_> {
             serde_json::to_writer(&mut *text, &entry.body).ok().and_then(|()| str::from_utf8(text).ok()).unwrap_or_default();
         let columns = [entry.kind.as_str(), &entry.event_id, &entry.system, &entry.bookdate, &entry.dataset, body];
         self.seq += 1;
-        self.hash = row_hash(&self.hash, self.chain, (self.seq, self.at), columns);
+        self.hash = row_hash(&self.hash, self.chain, self.seq, self.at, columns);
         columns
     }
 
     fn row(&mut self, columns: [&str; 6]) {
-        self.rows.push((self.seq, <(_, _, _, _, _, _)>::from(columns), &self.hash));
+        self.rows.push(self.seq, columns, &self.hash);
     }
 
     fn add_rows<B: Serialize>(&mut self, entries: &[Entry<B>]) {
@@ -189,15 +185,10 @@ impl PendingRows<'_> {
         for entry in entries {
             self.next(entry, &mut text).iter().try_for_each(|column| lines.push(column.as_bytes()))?;
         }
-        self.row([packed::KIND, "", "", "", "", &packed::body(&previous_hash, &lines)?]);
+        self.row([PACK_KIND, "", "", "", "", &packed::body(&previous_hash, &lines)?]);
         self.pack_index.add(self.seq, entries.iter().map(|entry| entry.event_id.as_str()));
         Ok(())
     }
-}
-
-/// Signs a chain's head.
-pub(super) fn sign(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> String {
-    hex::encode(key.sign(head_text(chain, seq, hash).as_bytes()).to_bytes())
 }
 
 /// Appends to a chain that several processes share, in the caller's transaction. Writers wait for a lock instead of failing
@@ -209,23 +200,8 @@ pub async fn append_shared(key: &Arc<SigningKey>, tx: &mut Tx, name: &str, entri
     if entries.is_empty() {
         return Ok(());
     }
-    // Lock the head row, creating it if needed. The same transaction replaces this placeholder.
-    let sql = "INSERT INTO ledger_head (chain, seq, hash, signature) VALUES ($1, 0, $2, '') \
-               ON CONFLICT (chain) DO UPDATE SET seq = ledger_head.seq RETURNING seq, hash, signature";
-    let rows = tx.read(sql, &[name.into(), GENESIS.into()]).await?;
+    let head = chains::lock_or_create_head(tx, name).await?;
     let mut chain = Chain::empty(name, Arc::clone(key));
-    chain.continue_from(rows.first());
+    chain.continue_from(head);
     chain.append(tx, entries).await
-}
-
-/// Returns the text that a head's signature covers.
-pub fn head_text(chain: &str, seq: i64, hash: &str) -> String {
-    format!("civilhub ledger head\n{chain}\n{seq}\n{hash}")
-}
-
-/// Hashes a row: SHA-256 over the previous hash, the sequence number, the time and each length-prefixed column. The result is
-/// encoded so that it never looks like an ID number.
-pub fn row_hash(previous_hash: &str, chain: &str, (seq, at): (i64, i64), columns: [&str; 6]) -> String {
-    let prefix = [previous_hash.as_bytes(), &seq.to_be_bytes(), &at.to_be_bytes()].concat();
-    unlike_numbers(&sha256(&framed(&prefix, std::iter::once(chain).chain(columns))))
 }

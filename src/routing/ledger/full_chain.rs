@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::{
+use crate::{
     archive::{self, Part, index},
-    line::LedgerRow,
     packed::unpacked,
     page,
+    repository::{archive::part_after, chains},
+    row::LedgerRow,
 };
 use db::{Error, Store};
 use errors::Fault;
@@ -23,8 +24,8 @@ pub(super) enum ChainSegment {
 /// Returns the segment after `seq`. Queries the database first: a part is registered before its rows are deleted, so no row
 /// can be missed.
 pub(super) async fn next_segment(store: &Store, chain: &str, seq: i64) -> Result<ChainSegment, Error> {
-    let rows = page::rows(store, chain, seq, page::LINES).await?;
-    Ok(archive::part_after(store, chain, seq).await?.map_or(ChainSegment::Stored(rows), ChainSegment::Archived))
+    let rows = chains::rows_after(store, chain, seq, page::LINES).await?;
+    Ok(part_after(store, chain, seq).await?.map_or(ChainSegment::Stored(rows), ChainSegment::Archived))
 }
 
 /// Lists the chains with rows in the database or the archive, with or without a signed head.

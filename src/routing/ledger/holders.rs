@@ -4,16 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{
-    Kind,
-    archive::ARCHIVE_UNAVAILABLE,
-    line::{self, LedgerRow},
-    objects::{self, versions},
-    verify::BROKEN,
-};
+use crate::{Kind, archive::ARCHIVE_UNAVAILABLE, codes::BROKEN, line, objects, row::LedgerRow};
 use db::{Error, Store};
 use errors::Fault;
 use model::event::EventId;
+use versions::repository::objects::objects_by_event;
 
 /// The last version that a receiver was sent.
 #[derive(Debug)]
@@ -36,7 +31,7 @@ pub type Holders = BTreeMap<String, Holder>;
 /// # Errors
 /// The database failed.
 pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<String, Holders>, Fault>, Error> {
-    let versions = versions(store, objects).await?;
+    let versions = objects_by_event(store, objects).await?;
     let events: Vec<String> = versions.keys().cloned().collect();
     let lines = match line::received(store, events).await {
         Err(Error::Incompatible(fault)) if [ARCHIVE_UNAVAILABLE, BROKEN].contains(&fault.code) => return Ok(Err(*fault)),
@@ -56,7 +51,7 @@ pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<Str
 /// # Errors
 /// The database failed.
 pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String, String), bool>, Error> {
-    let versions = versions(store, objects).await?;
+    let versions = objects_by_event(store, objects).await?;
     let events: BTreeSet<String> = versions.keys().cloned().collect();
     let lines = in_order(line::stored(store, &events, line::may_contain_received).await?);
     let mut withdrawn = BTreeMap::new();
@@ -80,7 +75,7 @@ pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String,
 /// The database failed, or a relevant part of the archive cannot be read.
 pub async fn withdrawals(store: &Store, lines: &[LedgerRow]) -> Result<Vec<LedgerRow>, Error> {
     let objects: BTreeSet<String> = objects::of(store, lines).await?.into_values().collect();
-    let versions = versions(store, &Vec::from_iter(objects)).await?;
+    let versions = objects_by_event(store, &Vec::from_iter(objects)).await?;
     let wanted: BTreeSet<&str> = lines.iter().map(|line| line.event_id.as_str()).collect();
     let all: Vec<String> = versions.keys().cloned().collect();
     let mut found: BTreeMap<&str, Holders> = BTreeMap::new();

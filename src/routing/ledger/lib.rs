@@ -5,10 +5,9 @@
 
 pub mod actor;
 pub mod archive;
-pub mod arrival;
 pub mod books;
 pub mod chain;
-mod damage;
+mod codes;
 pub mod full_chain;
 pub mod holders;
 pub mod internal_events;
@@ -19,7 +18,10 @@ mod pack_index;
 mod packed;
 pub mod page;
 pub mod receipt;
+pub mod repository;
 pub mod root;
+mod row;
+mod signature;
 pub mod source_counts;
 pub mod trace;
 mod unverified_head;
@@ -30,6 +32,8 @@ pub mod writeoff;
 use serde_json::Value;
 
 use model::event::Event;
+
+pub use repository::arrival;
 
 /// The type of event that a ledger row records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

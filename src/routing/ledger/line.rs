@@ -2,96 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::Value;
+use crate::{Kind, archive, pack_index, repository};
+use db::{Error, Store};
 
-use super::{
-    Kind, archive,
-    chain::row_hash,
-    damage::{self, CheckedRow},
-    pack_index, packed,
-};
-use db::{Arg, Error, Store};
-
-/// The `kind` of a placeholder for an undecodable row. No writer uses it, so it matches no hash and is not a pack.
-const UNREADABLE: &str = "unreadable";
-
-/// A stored row of a ledger chain.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LedgerRow {
-    pub chain: String,
-    pub seq: i64,
-    /// Milliseconds since 1970.
-    pub at: i64,
-    pub kind: String,
-    pub event_id: String,
-    pub system: String,
-    pub bookdate: String,
-    pub dataset: String,
-    /// JSON, as it was hashed.
-    pub body: String,
-    pub hash: String,
-}
-
-impl LedgerRow {
-    /// The columns that [`Self::of`] expects.
-    pub(super) const COLUMNS: &str = "chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash";
-    /// The column types, for [`damage::read`].
-    pub(super) const KINDS: &str = "tnnttttttt";
-
-    pub(super) fn of(row: &CheckedRow) -> Self {
-        Self {
-            chain: row.text(0),
-            seq: row.int(1),
-            at: row.int(2),
-            kind: row.text(3),
-            event_id: row.text(4),
-            system: row.text(5),
-            bookdate: row.text(6),
-            dataset: row.text(7),
-            body: row.text(8),
-            hash: row.text(9),
-        }
-    }
-
-    /// Creates a placeholder for an undecodable row. Its hash still allows the next row to be verified.
-    pub(super) fn unreadable(chain: &str, seq: i64, hash: &str) -> Self {
-        let [chain, kind, event_id, system, bookdate, dataset, body, hash] =
-            [chain, UNREADABLE, "", "", "", "", "", hash].map(str::to_owned);
-        Self { chain, seq, at: 0, kind, event_id, system, bookdate, dataset, body, hash }
-    }
-
-    /// Returns whether this is an undecodable row or a pack that could not be opened. Its content and day are unknown.
-    pub fn is_unreadable(&self) -> bool {
-        self.kind == UNREADABLE || self.kind == packed::KIND
-    }
-
-    pub fn is(&self, kind: Kind) -> bool {
-        self.kind == kind.as_str()
-    }
-
-    /// Returns the row's reference, `<chain>#<seq>`.
-    pub fn proof(&self) -> String {
-        format!("{}#{}", self.chain, self.seq)
-    }
-
-    pub fn body_json(&self) -> Value {
-        serde_json::from_str(&self.body).unwrap_or_default()
-    }
-
-    /// Serializes the row as the JSON line used by `civilhub ledger export` and archive files.
-    ///
-    /// # Errors
-    /// The body is not valid JSON.
-    pub fn text(&self) -> std::io::Result<String> {
-        archive::text(self)
-    }
-
-    /// Computes this row's hash, given the previous hash and its sequence number.
-    pub(super) fn hash_after(&self, previous_hash: &str, seq: i64) -> String {
-        let columns = [&self.kind, &self.event_id, &self.system, &self.bookdate, &self.dataset, &self.body].map(String::as_str);
-        row_hash(previous_hash, &self.chain, (seq, self.at), columns)
-    }
-}
+pub use crate::row::LedgerRow;
 
 /// Returns all ledger rows of these events, oldest first.
 ///
@@ -106,12 +20,7 @@ pub async fn of<S: AsRef<str>>(store: &Store, events: impl IntoIterator<Item = S
 /// # Errors
 /// The database failed, or a relevant pack was modified.
 pub async fn stored(store: &Store, events: &BTreeSet<String>, chains: fn(&str) -> bool) -> Result<Vec<LedgerRow>, Error> {
-    let columns = LedgerRow::COLUMNS;
-    let sql = format!("SELECT {columns} FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {{rows}})");
-    // Packs and rows without an event have an empty event id.
-    let ids = Arg::rows(events.iter().filter(|event| !event.is_empty()));
-    let rows = damage::read(store, LedgerRow::KINDS, &sql, &[ids]).await?;
-    let mut lines: Vec<LedgerRow> = damage::require_intact("ledger", rows)?.iter().map(LedgerRow::of).collect();
+    let mut lines = repository::chains::rows_of_events(store, events).await?;
     lines.extend(pack_index::lines(store, events, chains).await?);
     Ok(lines)
 }
@@ -165,11 +74,9 @@ pub async fn of_persons<S: AsRef<str>>(
     store: &Store,
     keys: impl IntoIterator<Item = S>,
 ) -> Result<Vec<(String, LedgerRow)>, Error> {
-    let sql =
-        "SELECT e.event_id, e.person_key FROM {rows} JOIN person_event e ON e.person_key = value ->> 0 WHERE e.records <> ''";
     let person_keys: Vec<String> = keys.into_iter().map(|key| key.as_ref().to_owned()).collect();
-    let rows = damage::read(store, "tt", sql, &[Arg::rows(person_keys)]).await?;
-    let keys = damage::require_intact("person_event", rows)?.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let mentions = repository::arrival::mentions_of_persons(store, &person_keys).await?;
+    let keys = mentions.into_iter().map(|mention| (mention.event_id, mention.person_key)).collect();
     with_person_keys(store, keys).await
 }
 

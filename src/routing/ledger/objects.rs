@@ -4,12 +4,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Kind, line::LedgerRow};
-use db::{Arg, Error, Store};
+use crate::{Kind, row::LedgerRow};
+use db::{Error, Store};
 use model::event::{object_of, without_groups};
-
-const VERSIONS: &str = "SELECT event_id, object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 \
-     UNION ALL SELECT event_id, object_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0";
+use versions::repository::objects::objects_by_event;
 
 /// The highest dataset version tried when the caller has no schemas.
 const MAX_SCHEMA_VERSION: u32 = 32;
@@ -43,7 +41,7 @@ pub async fn schemas(store: &Store, events: &[EventIdentity<'_>], later: &[u32])
         return Ok(named);
     }
     let first: BTreeSet<String> = events.iter().zip(&named).map(|(event, schema)| object(*event, schema)).collect();
-    let stored = versions(store, &Vec::from_iter(first)).await?;
+    let stored = objects_by_event(store, &Vec::from_iter(first)).await?;
     let mut candidates = Vec::new();
     for (index, event) in events.iter().enumerate().filter(|(_, event)| !stored.contains_key(event[0])) {
         for major in later {
@@ -52,22 +50,13 @@ pub async fn schemas(store: &Store, events: &[EventIdentity<'_>], later: &[u32])
         }
     }
     let candidate_ids: BTreeSet<String> = candidates.iter().map(|(_, name, _)| name.clone()).collect();
-    let stored = versions(store, &Vec::from_iter(candidate_ids)).await?;
+    let stored = objects_by_event(store, &Vec::from_iter(candidate_ids)).await?;
     for (index, name, schema) in candidates {
         if stored.get(events[index][0]) == Some(&name) {
             named[index] = schema;
         }
     }
     Ok(named)
-}
-
-/// Maps every current and past event id of these objects to its object id.
-pub(super) async fn versions(store: &Store, objects: &[String]) -> Result<BTreeMap<String, String>, Error> {
-    if objects.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let rows = store.read(VERSIONS, &[Arg::rows(objects)]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
 fn with_subject(line: &LedgerRow) -> (&LedgerRow, String) {

@@ -3,9 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use crate::repository::receipts;
+use db::{Error, Store, Tx};
 
-use db::{Arg, Error, Store, Tx};
+pub use crate::repository::receipts::{receivers_with_outstanding as receivers, some_are_uncounted};
 
 /// Adds to receivers' outstanding counts, in the transaction that counts the same deliveries for reconciliation.
 ///
@@ -20,9 +21,7 @@ pub async fn add<S: AsRef<str> + Sync>(tx: &mut Tx, changes: &[(S, i64)]) -> Res
     if sums.is_empty() {
         return Ok(());
     }
-    let rows: Value = sums.iter().map(|(subscription, messages)| json!([subscription, messages])).collect();
-    let sql = "INSERT INTO owed (subscription, messages) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows}";
-    tx.put(sql, [(&rows).into()]).await
+    receipts::add_outstanding(tx, &sums).await
 }
 
 /// Merges each receiver's rows into one.
@@ -33,32 +32,9 @@ pub async fn add<S: AsRef<str> + Sync>(tx: &mut Tx, changes: &[(S, i64)]) -> Res
 /// # Errors
 /// The database failed.
 pub async fn merge_rows(store: &Store, quiet: &[&String]) -> Result<(), Error> {
-    let quiet = Arg::rows(quiet);
     let mut tx = store.begin().await?;
-    let rows = tx.read("DELETE FROM owed RETURNING subscription, messages", &[]).await?;
-    let rows: Vec<(String, i64)> = rows.iter().map(|row| (row.text(0), row.int(1))).collect();
+    let rows = receipts::take_outstanding(&mut tx).await?;
     add(&mut tx, &rows).await?;
-    tx.execute("DELETE FROM owed WHERE messages < 0 AND subscription IN (SELECT value ->> 0 FROM {rows})", &[quiet]).await?;
+    receipts::delete_negative_outstanding(&mut tx, quiet).await?;
     tx.commit().await
-}
-
-/// Returns the receivers with outstanding deliveries.
-///
-/// # Errors
-/// The database failed.
-pub async fn receivers(store: &Store) -> Result<Vec<String>, Error> {
-    let rows = store.read("SELECT subscription FROM owed GROUP BY subscription HAVING SUM(messages) > 0", &[]).await?;
-    Ok(rows.iter().map(|row| row.text(0)).collect())
-}
-
-/// Returns whether there are more open records than outstanding deliveries, which means that an older release sent some
-/// without counting them.
-///
-/// # Errors
-/// The database failed.
-pub async fn some_are_uncounted(store: &Store) -> Result<bool, Error> {
-    let sql = "SELECT (SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'open'), \
-               (SELECT COALESCE(CAST(SUM(total) AS BIGINT), 0) FROM (SELECT SUM(messages) AS total FROM owed GROUP BY subscription) AS sums \
-               WHERE total > 0)";
-    Ok(store.read(sql, &[]).await?.first().is_some_and(|row| row.int(0) > row.int(1)))
 }

@@ -3,10 +3,15 @@
 //! The events of a load mostly have neighbouring ids (`model/event/id_prefix.rs`), which share one index row. The index is
 //! derived from a pack's rows, so it is verified and removed with them.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use super::{damage, line::LedgerRow, packed, verify::BROKEN};
-use db::{Arg, Error, Rows, Store, Tx};
+use crate::{
+    codes::BROKEN,
+    packed,
+    repository::chains::{self, PackIndexRows},
+    row::LedgerRow,
+};
+use db::{Error, Store, Tx};
 use errors::Fault;
 
 /// The length of the id prefix that 256 neighbours share. `LOCALITY_PREFIX_LEN` is the length of the full locality prefix.
@@ -17,9 +22,9 @@ const TAIL: usize = 4;
 /// The number of packs read per query.
 const PACKS_PER_QUERY: usize = 32;
 
-/// The index rows for some packs of one chain: `(id prefix, pack)` to the concatenated id suffixes.
+/// The index rows for some packs of one chain.
 #[derive(Default)]
-pub(super) struct PackIndex(BTreeMap<(String, i64), String>);
+pub(super) struct PackIndex(PackIndexRows);
 
 impl PackIndex {
     /// Indexes the pack at `seq` under the event ids of its rows.
@@ -54,30 +59,17 @@ impl PackIndex {
         (all, index)
     }
 
-    fn args(&self, chain: &str) -> Option<[Arg; 2]> {
-        (!self.0.is_empty()).then(|| [Arg::rows(&self.0), chain.into()])
-    }
-
     pub async fn write(&self, tx: &mut Tx, chain: &str) -> Result<(), Error> {
-        let Some(args) = self.args(chain) else { return Ok(()) };
-        let sql = "INSERT INTO ledger_near (near, seq, chain, tails) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows}";
-        tx.put(sql, args).await
+        chains::insert_pack_index(tx, chain, &self.0).await
     }
 
     pub async fn remove(&self, tx: &mut Tx, chain: &str) -> Result<(), Error> {
-        let Some(args) = self.args(chain) else { return Ok(()) };
-        let sql = "DELETE FROM ledger_near WHERE (near, seq, chain) IN \
-                   (SELECT CAST(value ->> 0 AS TEXT), CAST(value ->> 1 AS BIGINT), CAST($2 AS TEXT) FROM {rows})";
-        tx.put(sql, args).await
+        chains::delete_pack_index(tx, chain, &self.0).await
     }
 
     /// Returns the packs that still exist but lack an index row in the database.
     pub async fn unindexed_packs(&self, store: &Store, chain: &str) -> Result<Vec<i64>, Error> {
-        let Some(args) = self.args(chain) else { return Ok(Vec::new()) };
-        let sql = "SELECT seq FROM ledger WHERE chain = $2 AND seq IN (SELECT CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE NOT EXISTS \
-                   (SELECT 1 FROM ledger_near n WHERE n.near = value ->> 0 AND n.seq = CAST(value ->> 1 AS BIGINT) AND n.chain = $2 \
-                   AND n.tails = value ->> 2)) ORDER BY seq";
-        Ok(store.read(sql, &args).await?.iter().map(|row| row.int(0)).collect())
+        chains::unindexed_packs(store, chain, &self.0).await
     }
 }
 
@@ -89,24 +81,18 @@ fn tail(id: &str) -> &str {
     id.get(id.len().saturating_sub(TAIL)..).unwrap_or(id)
 }
 
-/// Returns the packed rows of these events, from the chains that `chains` accepts.
-pub(super) async fn lines(store: &Store, events: &BTreeSet<String>, chains: fn(&str) -> bool) -> Result<Vec<LedgerRow>, Error> {
-    let keys: Rows =
+/// Returns the packed rows of these events, from the chains that `is_wanted` accepts.
+pub(super) async fn lines(
+    store: &Store,
+    events: &BTreeSet<String>,
+    is_wanted: fn(&str) -> bool,
+) -> Result<Vec<LedgerRow>, Error> {
+    let keys: Vec<(&str, &str)> =
         events.iter().flat_map(|event| [event, head(event, NEIGHBOUR_PREFIX_LEN)].map(|prefix| (prefix, tail(event)))).collect();
-    // `replace` is the only literal substring search that both databases have.
-    let sql = "SELECT DISTINCT n.chain, n.seq FROM {rows} CROSS JOIN ledger_near n \
-               WHERE n.near = value ->> 0 AND replace(n.tails, value ->> 1, '') <> n.tails";
-    let packs = damage::read_if_exists(store, "ledger_near", "tn", sql, &[keys.into()]).await?;
-    let mut packs = damage::require_intact("ledger_near", packs)?;
-    packs.retain(|pack| chains(&pack.text(0)));
-    let (columns, mut found) = (LedgerRow::COLUMNS, Vec::new());
-    let sql = format!(
-        "SELECT {columns} FROM {{rows}} CROSS JOIN ledger WHERE chain = value ->> 0 AND seq = CAST(value ->> 1 AS BIGINT)"
-    );
+    let (mut packs, mut found) = (chains::find_packs(store, &keys).await?, Vec::new());
+    packs.retain(|pack| is_wanted(&pack.chain));
     for packs in packs.chunks(PACKS_PER_QUERY) {
-        let keys = Arg::rows(packs.iter().map(|pack| (pack.text(0), pack.int(1))));
-        let rows = damage::read(store, LedgerRow::KINDS, &sql, &[keys]).await?;
-        for row in damage::require_intact("ledger", rows)?.iter().map(LedgerRow::of) {
+        for row in chains::rows_at(store, packs).await? {
             let lines = packed::lines(&row).ok_or_else(|| modified_pack_error(&row))?;
             found.extend(lines.into_iter().filter(|line| events.contains(&line.event_id)));
         }

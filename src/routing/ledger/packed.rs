@@ -6,11 +6,9 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 
-use super::line::LedgerRow;
+use crate::row::{LedgerRow, PACK_KIND, row_hash};
 use db::{Error, pack::Pack};
 
-/// The `kind` of a pack row.
-pub(super) const KIND: &str = "pack";
 /// The maximum number of entries per pack. Reading one entry reads and hashes all of them.
 pub(super) const MAX_ENTRIES: usize = 128;
 /// The minimum number of entries per pack. Smaller batches get one row each.
@@ -34,7 +32,7 @@ pub(super) fn body(previous_hash: &str, lines: &Pack) -> Result<String, Error> {
 /// which no hash covers, are not empty.
 pub(super) fn lines(row: &LedgerRow) -> Option<Vec<LedgerRow>> {
     let is_pack =
-        row.kind == KIND && [&row.event_id, &row.system, &row.bookdate, &row.dataset].iter().all(|text| text.is_empty());
+        row.kind == PACK_KIND && [&row.event_id, &row.system, &row.bookdate, &row.dataset].iter().all(|text| text.is_empty());
     let body: Body<'_> = is_pack.then(|| serde_json::from_str(&row.body))?.ok()?;
     let pack = Pack::open(&STANDARD.decode(body.lines).ok()?)?;
     let texts: Vec<&str> = pack.texts()?.into_iter().map(str::from_utf8).collect::<Result<_, _>>().ok()?;
@@ -43,7 +41,7 @@ pub(super) fn lines(row: &LedgerRow) -> Option<Vec<LedgerRow>> {
         (row.seq.checked_sub(i64::try_from(all.len()).ok()? - 1)?, Vec::<LedgerRow>::with_capacity(all.len()));
     for (columns, seq) in all.iter().zip(first..=row.seq) {
         let previous_hash = lines.last().map_or(body.before, |line| &line.hash);
-        let hash = super::chain::row_hash(previous_hash, &row.chain, (seq, row.at), *columns);
+        let hash = row_hash(previous_hash, &row.chain, seq, row.at, *columns);
         let [kind, event_id, system, bookdate, dataset, body] = columns.map(str::to_owned);
         lines.push(LedgerRow {
             chain: row.chain.clone(),

@@ -1,25 +1,13 @@
 //! Pages through a chain in the database. Page sizes count entries, not table rows, because a row may be a pack.
 
-use super::{
-    damage::{self, CheckedRow},
-    line::LedgerRow,
-    packed::unpacked,
-    verify::BROKEN,
-};
+use crate::{codes::BROKEN, packed::unpacked, repository::chains, row::LedgerRow};
 use db::{Backend, Error, Store};
 use errors::Fault;
 
+pub use crate::repository::chains::chains_with_rows as chains;
+
 /// The number of entries per page, not counting the rest of a pack.
 pub const LINES: i64 = 2_000;
-
-/// Lists the chains that have rows in the database, with or without a signed head.
-///
-/// # Errors
-/// The database failed.
-pub async fn chains(store: &Store) -> Result<Vec<String>, Error> {
-    let rows = damage::read(store, "t", &damage::distinct_values_sql("ledger", "chain", "one"), &[]).await?;
-    Ok(rows.iter().filter(|row| row.is_intact).map(|row| row.text(0)).collect())
-}
 
 /// Returns errors for SQLite rows that paging would miss. A row whose `chain` is not text belongs to no chain, and a text
 /// `seq` sorts after all numbers.
@@ -32,41 +20,15 @@ pub(super) async fn misplaced(store: &Store) -> Result<Vec<Fault>, Error> {
     }
     let fault = |text: &str, chain: &str| Fault::new(BROKEN, text).in_file(chain).hint("the row was inserted or modified");
     let mut faults = Vec::new();
-    let sql = damage::distinct_values_sql(
-        "ledger",
-        "chain",
-        "one, CAST((SELECT MIN(seq) FROM ledger WHERE chain = one AND seq BETWEEN 0 AND $1) AS INTEGER)",
-    );
-    for row in damage::read(store, "tn", &sql, &[damage::MAX_NUMBER.into()]).await? {
-        if !row.is_intact {
-            faults.push(fault("this is the first row whose `chain` is not text", &row.text(0)).at_row(row.int(1).unsigned_abs()));
-        }
+    for row in chains::rows_with_damaged_chain(store).await? {
+        faults.push(fault("this is the first row whose `chain` is not text", &row.chain).at_row(row.seq.unsigned_abs()));
     }
     for chain in chains(store).await? {
-        if last(store, &chain).await?.is_some_and(|row| !row.is_intact) {
+        if chains::last_seq(store, &chain).await?.is_some_and(|row| !row.is_intact) {
             faults.push(fault("the database has a row whose `seq` is not an integer", &chain));
         }
     }
     Ok(faults)
-}
-
-/// The highest `seq` of a chain.
-async fn last(store: &Store, chain: &str) -> Result<Option<CheckedRow>, Error> {
-    Ok(damage::read(store, "n", "SELECT MAX(seq) FROM ledger WHERE chain = $1", &[chain.into()]).await?.pop())
-}
-
-/// Returns the next table row after `seq`, and the rows that end within `lines` entries of it. Packs are not expanded.
-pub(super) async fn rows(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<LedgerRow>, Error> {
-    let columns = LedgerRow::COLUMNS;
-    let sql = format!(
-        "SELECT {columns} FROM ledger WHERE chain = $1 AND seq > $2 \
-         AND seq < (SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq > $2) + $3 ORDER BY seq"
-    );
-    let rows = damage::read(store, LedgerRow::KINDS, &sql, &[chain.into(), seq.into(), lines.into()]).await?;
-    let line = |row: &CheckedRow| {
-        if row.is_intact { LedgerRow::of(row) } else { LedgerRow::unreadable(chain, row.int(1), &row.text(9)) }
-    };
-    Ok(rows.iter().map(line).collect())
 }
 
 /// Returns about `lines` entries after `seq`, in order. Empty at the end of the chain.
@@ -74,7 +36,7 @@ pub(super) async fn rows(store: &Store, chain: &str, seq: i64, lines: i64) -> Re
 /// # Errors
 /// The database failed.
 pub async fn entries_after(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<LedgerRow>, Error> {
-    Ok(rows(store, chain, seq, lines).await?.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect())
+    Ok(chains::rows_after(store, chain, seq, lines).await?.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect())
 }
 
 /// Returns about `lines` entries before `seq`, newest first. `seq` must be the start of a batch or page. Empty at the start
@@ -83,13 +45,7 @@ pub async fn entries_after(store: &Store, chain: &str, seq: i64, lines: i64) -> 
 /// # Errors
 /// The database failed.
 pub async fn before(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<LedgerRow>, Error> {
-    let columns = LedgerRow::COLUMNS;
-    let sql = format!(
-        "SELECT {columns} FROM ledger WHERE chain = $1 AND seq < $2 \
-         AND seq > (SELECT MAX(seq) FROM ledger WHERE chain = $1 AND seq < $2) - $3 ORDER BY seq"
-    );
-    let rows = damage::read(store, LedgerRow::KINDS, &sql, &[chain.into(), seq.into(), lines.into()]).await?;
-    Ok(damage::require_intact("ledger", rows)?.iter().map(LedgerRow::of).flat_map(unpacked).rev().collect())
+    Ok(chains::rows_before(store, chain, seq, lines).await?.into_iter().flat_map(unpacked).rev().collect())
 }
 
 /// Searches backwards from `seq` for the first entry that matches `wanted`.
@@ -112,12 +68,6 @@ pub async fn find(
     }
 }
 
-/// Returns the write time of entry `seq`, or of the next one in the database.
-pub(super) async fn at(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
-    let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq >= $2 ORDER BY seq LIMIT 1";
-    Ok(damage::read(store, "n", sql, &[chain.into(), seq.into()]).await?.first().map(|row| row.int(0)))
-}
-
 /// Returns the sequence number of the first entry written at or after `moment`, or one past the last. Uses binary search,
 /// because entries are in time order and there is no index on time.
 ///
@@ -125,10 +75,10 @@ pub(super) async fn at(store: &Store, chain: &str, seq: i64) -> Result<Option<i6
 /// The database failed.
 pub async fn first_since(store: &Store, chain: &str, moment: i64) -> Result<i64, Error> {
     let mut low = entries_after(store, chain, 0, 1).await?.first().map_or(1, |line| line.seq);
-    let mut high = last(store, chain).await?.map_or(0, |row| row.int(0)) + 1;
+    let mut high = chains::last_seq(store, chain).await?.map_or(0, |last| last.seq) + 1;
     while low < high {
         let middle = low.midpoint(high);
-        match at(store, chain, middle).await? {
+        match chains::write_time(store, chain, middle).await? {
             Some(at) if at < moment => low = middle + 1,
             _ => high = middle,
         }

@@ -2,21 +2,16 @@
 
 use std::{collections::BTreeSet, ops::Range};
 
-use super::{Kind, archive, damage, line, page};
-use db::{Arg, Error, Slices, Store};
+use crate::{
+    Kind, archive, line, page,
+    repository::{archive::parts_during, receipts},
+};
+use db::{Error, Store};
+
+pub use crate::repository::receipts::Receipt;
 
 /// The number of archived deliveries looked up in the database per query.
 const LOOKUP_BATCH: usize = 5_000;
-
-/// The receipt of one delivery.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Receipt {
-    /// Milliseconds since 1970.
-    pub at: i64,
-    pub delivery: String,
-    /// The receiver's acknowledgement, such as an HTTP status.
-    pub ack: String,
-}
 
 /// Formats a lake receipt, with which any Delta reader can find the transaction in the table.
 pub fn of_lake(app_id: &str, transaction: i64) -> String {
@@ -58,10 +53,7 @@ impl Receipts {
             return Ok(None);
         }
         let slice = self.from..self.end_of_slice().await?;
-        let sql = "SELECT at, delivery_id, receipt FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3";
-        let rows = self.store.read(sql, &[self.subscription.as_str().into(), slice.start.into(), slice.end.into()]).await?;
-        let mut receipts: Vec<Receipt> =
-            rows.into_iter().map(|row| Receipt { at: row.int(0), delivery: row.text(1), ack: row.text(2) }).collect();
+        let mut receipts = receipts::during(&self.store, &self.subscription, &slice).await?;
         // Receipts purged from the database meanwhile are now in the archive.
         self.find_parts().await?;
         self.add_archived(&mut receipts, &slice).await?;
@@ -73,11 +65,7 @@ impl Receipts {
     /// Returns the end of the next slice: after a few thousand receipts, or at the end of an archive part, because each part
     /// is read whole.
     async fn end_of_slice(&self) -> Result<i64, Error> {
-        let sql = "SELECT CAST(MAX(at) AS TEXT) FROM (SELECT at FROM receipt WHERE subscription = $1 AND at < $2 \
-                   AND at > CAST($3 AS BIGINT) ORDER BY at LIMIT $4) AS slice";
-        let args: [Arg; 2] = [self.subscription.as_str().into(), self.time.end.into()];
-        let mut slices = Slices::new(&self.store, sql, &args).starting_after(&self.from.saturating_sub(1).to_string());
-        let last = slices.read().await?.and_then(|row| row.str(0).parse::<i64>().ok());
+        let last = receipts::last_time_of_slice(&self.store, &self.subscription, self.from, self.time.end).await?;
         let slice = self.from..last.map_or(self.time.end, |at| at + 1);
         let ends = self.parts.iter().filter(|(_, time)| overlaps(time, &slice)).map(|(_, time)| time.end);
         Ok(ends.min().unwrap_or(slice.end))
@@ -85,7 +73,7 @@ impl Receipts {
 
     async fn find_parts(&mut self) -> Result<(), Error> {
         let chain = format!("deliver.{}", self.subscription);
-        for part in archive::during(&self.store, &chain, self.time.start, self.time.end).await? {
+        for part in parts_during(&self.store, &chain, self.time.start, self.time.end).await? {
             if self.parts.iter().all(|(loaded, _)| loaded.first != part.first) {
                 let lines = part.lines(&self.store).await?;
                 let times: BTreeSet<i64> = lines.iter().map(|line| line.at).filter(|at| self.time.contains(at)).collect();
@@ -111,13 +99,12 @@ impl Receipts {
         }
         let mut seen: BTreeSet<String> = receipts.iter().map(|receipt| receipt.delivery.clone()).collect();
         archived.retain(|receipt| seen.insert(receipt.delivery.clone()));
-        // The released version gave a receipt its own timestamp, so it may belong to another slice.
-        let sql = "SELECT delivery_id, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
+        // In format 1 a receipt has its own timestamp, so it may belong to another slice.
         let mut elsewhere = BTreeSet::new();
         for chunk in archived.chunks(LOOKUP_BATCH) {
-            let ids = Arg::rows(chunk.iter().map(|receipt| &receipt.delivery));
-            let rows = self.store.read(sql, &[ids]).await?;
-            elsewhere.extend(rows.iter().filter(|row| self.time.contains(&row.int(1))).map(|row| row.text(0)));
+            let ids: Vec<&str> = chunk.iter().map(|receipt| receipt.delivery.as_str()).collect();
+            let times = receipts::times(&self.store, &ids).await?;
+            elsewhere.extend(times.into_iter().filter(|(_, at)| self.time.contains(at)).map(|(delivery, _)| delivery));
         }
         receipts.extend(archived.into_iter().filter(|receipt| !elsewhere.contains(&receipt.delivery)));
         Ok(())
@@ -143,11 +130,10 @@ pub async fn any(store: &Store, subscription: &str, from: i64, to: i64) -> Resul
     if from >= to {
         return Ok(false);
     }
-    let sql = "SELECT at FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1";
-    if !store.read(sql, &[subscription.into(), from.into(), to.into()]).await?.is_empty() {
+    if receipts::any_during(store, subscription, from, to).await? {
         return Ok(true);
     }
-    Ok(!archive::during(store, &format!("deliver.{subscription}"), from, to).await?.is_empty())
+    Ok(!parts_during(store, &format!("deliver.{subscription}"), from, to).await?.is_empty())
 }
 
 /// Returns the receipts of these events from the ledger, including those purged from the `receipt` table.
@@ -165,14 +151,12 @@ pub async fn proven(store: &Store, events: Vec<String>) -> Result<Vec<Receipt>, 
 /// # Errors
 /// The database failed.
 pub async fn event_of(store: &Store, deliveries: &[String]) -> Result<Option<String>, Error> {
-    let sql = "SELECT delivery_id, subscription, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) LIMIT 1";
-    let rows = damage::require_intact("receipt", damage::read(store, "ttn", sql, &[Arg::rows(deliveries)]).await?)?;
-    let Some(receipt) = rows.first() else { return Ok(None) };
-    let (delivery, chain) = (receipt.text(0), format!("deliver.{}", receipt.text(1)));
-    let next_seq = page::first_since(store, &chain, receipt.int(2) + 1).await?;
+    let Some(delivery) = receipts::any_completed(store, deliveries).await? else { return Ok(None) };
+    let chain = format!("deliver.{}", delivery.subscription);
+    let next_seq = page::first_since(store, &chain, delivery.at + 1).await?;
     // If the clock was set back, the row can be anywhere in the chain.
     for below in [next_seq, i64::MAX] {
-        if let Some(line) = page::find(store, &chain, below, |line| line.body.contains(&delivery)).await? {
+        if let Some(line) = page::find(store, &chain, below, |line| line.body.contains(&delivery.id)).await? {
             return Ok(Some(line.event_id));
         }
     }

@@ -6,44 +6,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ed25519_dalek::{Signature, Signer, SigningKey, Verifier, VerifyingKey};
-use serde::{Deserialize, Serialize};
+use ed25519_dalek::{Signer, SigningKey, VerifyingKey};
 
-use super::{
+use crate::{
     archive,
-    damage::{self, CheckedRow},
+    codes::{BROKEN, FORGED, TRUNCATED},
     page,
-    verify::{BROKEN, FORGED, TRUNCATED, check_signature, read_head},
+    repository::chains,
+    signature::{check_signature, stored_roots},
 };
 use db::{Error, Store};
 use errors::Fault;
 use model::clock;
 use settings::keys::Keys;
 
+pub use crate::{repository::chains::ChainHead, signature::Root};
+
 /// A chain, and the number of a row in it.
 type RowRef<'a> = (&'a str, i64);
-
-/// The head of a chain: its last sequence number and hash.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChainHead {
-    pub chain: String,
-    pub seq: i64,
-    pub hash: String,
-}
-
-/// A signed snapshot of the heads of all chains.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Root {
-    /// RFC 3339.
-    pub at: String,
-    pub chains: Vec<ChainHead>,
-    /// Ed25519 over [`Root::text`], in hex digits.
-    pub signature: String,
-    /// The signing public key in hex, for verifying this root or an archive file without the hub. The hub itself trusts only
-    /// its key file.
-    #[serde(default)]
-    pub key: String,
-}
 
 impl Root {
     /// Creates a root from the current heads. A head that the hub did not sign is left out and reported as an error.
@@ -51,13 +31,12 @@ impl Root {
     /// # Errors
     /// The database failed.
     pub async fn take(store: &Store, keys: &Keys) -> Result<(Self, Vec<Fault>), Error> {
-        let sql = "SELECT chain, seq, hash, signature FROM ledger_head WHERE seq > 0 ORDER BY chain";
-        let rows = damage::read(store, "tntt", sql, &[]).await?;
+        let heads = chains::heads(store).await?;
         let (signers, mut chains, mut faults) = (keys.signers(), Vec::new(), Vec::new());
-        for row in &rows {
-            match check_signature(row, &signers) {
+        for stored in heads {
+            match check_signature(&stored, &signers) {
                 Some(fault) => faults.push(fault),
-                None => chains.push(read_head(row)),
+                None => chains.push(stored.head),
             }
         }
         let root = Self { at: clock::rfc3339(clock::now()), chains, signature: String::new(), key: String::new() };
@@ -69,12 +48,6 @@ impl Root {
         Self { signature, key: hex::encode(key.verifying_key().as_bytes()), ..self }
     }
 
-    fn is_signed(&self, keys: &[VerifyingKey]) -> bool {
-        let bytes = hex::decode(&self.signature).unwrap_or_default();
-        Signature::from_slice(&bytes)
-            .is_ok_and(|signature| keys.iter().any(|key| key.verify(self.text().as_bytes(), &signature).is_ok()))
-    }
-
     /// Returns whether this root should be stored after `last`: it has a new chain, or more rows on a different day.
     fn is_due(&self, last: &Self) -> bool {
         let is_new = |head: &ChainHead| last.chains.iter().all(|previous| previous.chain != head.chain);
@@ -83,12 +56,6 @@ impl Root {
 
     fn line(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
-    }
-
-    /// Returns the signed text, with one line per chain.
-    pub fn text(&self) -> String {
-        let line = |head: &ChainHead| format!("{} {} {}\n", head.chain, head.seq, head.hash);
-        format!("civilhub ledger root\n{}\n{}", self.at, self.chains.iter().map(line).collect::<String>())
     }
 }
 
@@ -128,22 +95,14 @@ pub async fn store_if_due(store: &Store, keys: &Keys) -> Result<Vec<Fault>, Erro
     let (seq, last) = newest(store).await?;
     let (root, faults) = Root::take(store, keys).await?;
     if !root.chains.is_empty() && last.is_none_or(|last| root.is_due(&last)) {
-        let sql = "INSERT INTO ledger_root (seq, root) VALUES ($1, $2) ON CONFLICT DO NOTHING";
-        store.write(sql, &[seq.saturating_add(1).into(), root.line().into()]).await?;
+        chains::insert_root(store, seq.saturating_add(1), root.line()).await?;
     }
     Ok(faults)
 }
 
-/// Returns the last stored root and its number. Ignores damaged numbers, after which no further root could be stored.
+/// Returns the last stored root and its number.
 async fn newest(store: &Store) -> Result<(i64, Option<Root>), Error> {
-    let sql = "SELECT seq, root FROM ledger_root WHERE seq < $1 ORDER BY seq DESC LIMIT 1";
-    let rows = damage::read(store, "nt", sql, &[damage::MAX_NUMBER.into()]).await?;
-    Ok(rows.first().map_or((0, None), |row| (row.int(0), of_row(row))))
-}
-
-/// Parses the root in a `(seq, root)` row.
-fn of_row(row: &CheckedRow) -> Option<Root> {
-    serde_json::from_str(&row.text(1)).ok().filter(|_| row.is_intact)
+    Ok(chains::newest_root(store).await?.map_or((0, None), |stored| (stored.seq, Root::parse(&stored))))
 }
 
 /// Returns the write time, in Unix milliseconds, of the oldest row that `now` covers and the last stored root does not.
@@ -156,18 +115,10 @@ pub async fn uncovered_since(store: &Store, now: &Root) -> Result<Option<i64>, E
     for head in &now.chains {
         let covered = stored.iter().find(|previous| previous.chain == head.chain).map_or(0, |previous| previous.seq);
         if covered < head.seq {
-            let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq > $2 ORDER BY seq LIMIT 1";
-            let rows = damage::read(store, "n", sql, &[head.chain.as_str().into(), covered.into()]).await?;
-            times.extend(rows.first().map(|row| row.int(0)));
+            times.extend(chains::write_time_after(store, &head.chain, covered).await?);
         }
     }
     Ok(times.into_iter().min())
-}
-
-/// Returns the stored roots with their numbers. A root that these keys did not sign is `None`.
-pub(super) async fn stored_roots(store: &Store, keys: &[VerifyingKey]) -> Result<Vec<(i64, Option<Root>)>, Error> {
-    let rows = damage::read_if_exists(store, "ledger_root", "nt", "SELECT seq, root FROM ledger_root ORDER BY seq", &[]).await?;
-    Ok(rows.iter().map(|row| (row.int(0), of_row(row).filter(|root| root.is_signed(keys)))).collect())
 }
 
 /// Re-signs the stored roots that the previous key signed, and returns their number.
@@ -175,8 +126,7 @@ pub async fn resign_roots(store: &Store, old_key: &VerifyingKey, key: &SigningKe
     let mut count = 0;
     for (seq, root) in stored_roots(store, std::slice::from_ref(old_key)).await? {
         let Some(root) = root else { continue };
-        let sql = "UPDATE ledger_root SET root = $2 WHERE seq = $1";
-        count += store.write(sql, &[seq.into(), root.signed(key).line().into()]).await?;
+        count += chains::replace_root(store, seq, root.signed(key).line()).await?;
     }
     Ok(count)
 }

@@ -3,23 +3,20 @@
 
 use std::collections::BTreeMap;
 
-use db::{Error, Rows, Store, Tx};
+use crate::repository::{arrival::OutboxPage, books};
+use db::{Error, Store, Tx};
 use model::{clock, event::Event};
 use settings::keys::Keys;
 
 /// The number of messages per statement.
 const PAGE: usize = 512;
-const SAVE_TO_OUTBOX: &str = "INSERT INTO unrouted (occurrence, place, at, sealed) \
-                    SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
 
 /// Adds published records and rejected rows to a system's reconciliation day.
 pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, rejected): (i64, i64)) -> Result<(), Error> {
     if (records, rejected) == (0, 0) {
         return Ok(());
     }
-    let sql = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ($1, $2, $3, $4) \
-               ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + excluded.records, refused = handed_over.refused + excluded.refused";
-    tx.put(sql, [system.into(), day.into(), records.into(), rejected.into()]).await
+    books::add_handed_over(tx, system, day, records, rejected).await
 }
 
 /// Counts confirmed records that no source could send again, and saves their messages in an outbox. The `router` role deletes
@@ -29,8 +26,8 @@ pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, rejected): (i64
 /// The database failed.
 pub async fn count_and_save(tx: &mut Tx, keys: &Keys, events: &[Event]) -> Result<(), Error> {
     let now = clock::millis();
-    for rows in pages(keys, events, now) {
-        tx.execute(SAVE_TO_OUTBOX, &[rows.into(), now.into()]).await?;
+    for page in pages(keys, events, now) {
+        page.save_in(tx, now).await?;
     }
     let mut days: BTreeMap<(&str, &str), i64> = BTreeMap::new();
     for event in events {
@@ -51,20 +48,20 @@ pub async fn count_and_save(tx: &mut Tx, keys: &Keys, events: &[Event]) -> Resul
 /// # Errors
 /// The database failed.
 pub async fn save_in_pages(store: &Store, keys: &Keys, events: &[Event], taken: i64) -> Result<(), Error> {
-    for rows in pages(keys, events, taken) {
-        store.write(SAVE_TO_OUTBOX, &[rows.into(), clock::millis().into()]).await?;
+    for page in pages(keys, events, taken) {
+        page.save(store, clock::millis()).await?;
     }
     Ok(())
 }
 
-/// Yields the rows for [`SAVE_TO_OUTBOX`] page by page, encrypting lazily. Their ordinals are based on the time `at`.
-fn pages(keys: &Keys, events: &[Event], at: i64) -> impl Iterator<Item = Rows> {
+/// Yields the outbox messages page by page, encrypting lazily. Their ordinals are based on the time `at`.
+fn pages(keys: &Keys, events: &[Event], at: i64) -> impl Iterator<Item = OutboxPage> {
     let mut ordinal = at.saturating_mul(1_000_000);
     events.chunks(PAGE).map(move |page| {
-        let mut rows = Rows::default();
+        let mut rows = OutboxPage::default();
         for event in page {
             ordinal = ordinal.saturating_add(1);
-            rows.push((&event.occurrence, ordinal, keys.seal(&event.to_bytes())));
+            rows.push(&event.occurrence, ordinal, &keys.seal(&event.to_bytes()));
         }
         rows
     })

@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{archive, damage, line, page, receipt};
+use crate::{
+    archive, line, page, receipt,
+    repository::{arrival, chains, receipts},
+};
 use db::{Error, Store};
 use model::{
     clock,
@@ -42,17 +45,14 @@ pub async fn steps(store: &Store, event: &str) -> Result<Vec<TraceStep>, Error> 
         let (proof, detail) = (line.proof(), line.body_json());
         steps.push(TraceStep { at: line.at, what: line.kind, proof, system: line.system, dataset: line.dataset, detail });
     }
-    let sql = "SELECT id, state, at, stage, subscription, system, dataset, faults FROM dead WHERE event_id = $1 ORDER BY at, id";
-    let rows = damage::read(store, "ttnttttt", sql, &[event.into()]).await?;
-    for row in damage::require_intact("dead", rows)? {
-        let faults: Value = serde_json::from_str(&row.text(7)).unwrap_or(Value::Null);
+    for dead in receipts::dead_letters_of_event(store, event).await? {
         steps.push(TraceStep {
-            at: row.int(2),
-            what: format!("dead letter, {}", row.text(1)),
-            proof: format!("dead {}", row.text(0)),
-            system: row.text(5),
-            dataset: row.text(6),
-            detail: json!({ "stage": row.text(3), "subscription": row.text(4), "faults": faults }),
+            at: dead.at,
+            what: format!("dead letter, {}", dead.state),
+            proof: format!("dead {}", dead.id),
+            system: dead.system,
+            dataset: dead.dataset,
+            detail: json!({ "stage": dead.stage, "subscription": dead.subscription, "faults": dead.faults }),
         });
     }
     Ok(in_order(steps))
@@ -78,10 +78,8 @@ pub async fn by_index(store: &Store, id: &str) -> Result<Option<String>, Error> 
     if !line::stored(store, &[id.to_owned()].into(), |_| true).await?.is_empty() {
         return Ok(Some(id.to_owned()));
     }
-    let sql = "SELECT event_id FROM dead WHERE id = $1 UNION SELECT event_id FROM dead WHERE occurrence = $1 LIMIT 1";
-    let rows = damage::read(store, "t", sql, &[id.into()]).await?;
-    match damage::require_intact("dead", rows)?.first() {
-        Some(row) => Ok(Some(row.text(0))),
+    match receipts::event_of_dead_letter(store, id).await? {
+        Some(event) => Ok(Some(event)),
         None => archive::event_of(store, id).await,
     }
 }
@@ -98,25 +96,21 @@ async fn event_of(store: &Store, id: &str) -> Result<String, Error> {
 /// Resolves a delivery id, or the occurrence it is derived from, to its event id. Both appear only in row bodies, and the
 /// router and lane chains are too long to scan.
 async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
-    let heads = damage::read(store, "t", "SELECT chain FROM ledger_head", &[]).await?;
-    let chains: Vec<String> = heads.iter().map(|row| row.text(0)).collect();
+    let chains = chains::chains_with_head(store).await?;
     let derived = |occurrence: &str, to: &str| DeliveryId::derive(&occurrence.into(), &to.into()).to_string();
     let lanes = chains.iter().filter_map(|chain| chain.strip_prefix("deliver."));
     let deliveries: Vec<String> = lanes.map(|to| derived(id, to)).chain([id.to_owned()]).collect();
     if let Some(event) = receipt::event_of(store, &deliveries).await? {
         return Ok(Some(event));
     }
-    let dead_letters =
-        damage::read(store, "ttt", "SELECT event_id, occurrence, subscription FROM dead WHERE stage = 'deliver'", &[]).await?;
-    if let Some(dead_letter) = dead_letters.iter().find(|row| derived(&row.text(1), &row.text(2)) == id) {
-        return Ok(Some(dead_letter.text(0)));
+    let dead_letters = receipts::dead_deliveries(store).await?;
+    if let Some(dead) = dead_letters.into_iter().find(|dead| derived(&dead.occurrence, &dead.subscription) == id) {
+        return Ok(Some(dead.event_id));
     }
-    let sql =
-        "SELECT event_id FROM ledger WHERE chain = $1 AND kind IN ('delivered', 'parked') AND body LIKE '%' || $2 || '%' LIMIT 1";
     for chain in chains.iter().filter(|chain| !["router.", "deliver.", "adapter."].iter().any(|prefix| chain.starts_with(prefix)))
     {
-        if let Some(row) = damage::read(store, "t", sql, &[chain.as_str().into(), id.into()]).await?.first() {
-            return Ok(Some(row.text(0)));
+        if let Some(event) = chains::event_of_delivery(store, chain, id).await? {
+            return Ok(Some(event));
         }
     }
     by_arrival(store, id, chains.iter().filter(|chain| chain.starts_with("router.")).collect()).await
@@ -125,8 +119,8 @@ async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
 /// Resolves an occurrence without a receipt (duplicate, stale or in flight) by scanning the router chains from its
 /// reconciliation day.
 async fn by_arrival(store: &Store, id: &str, chains: Vec<&String>) -> Result<Option<String>, Error> {
-    let day = damage::read(store, "t", "SELECT bookdate FROM arrival WHERE occurrence = $1", &[id.into()]).await?;
-    let Some(since) = day.first().and_then(|row| clock::beginning_of(&row.text(0))) else { return Ok(None) };
+    let day = arrival::bookdate(store, id).await?;
+    let Some(since) = day.and_then(|day| clock::beginning_of(&day)) else { return Ok(None) };
     for chain in chains {
         let mut seq = page::first_since(store, chain, since).await? - 1;
         loop {

@@ -12,8 +12,12 @@ use std::{
 use ed25519_dalek::SigningKey;
 use serde_json::json;
 
-use super::{Entry, Kind, chain::sign};
-use db::{Error, Row, Tx};
+use crate::{
+    Entry, Kind,
+    repository::chains::{self, WriterHead},
+    signature::sign,
+};
+use db::{Error, Tx};
 use model::clock;
 
 /// A signed head: public key, sequence number and hash.
@@ -34,10 +38,10 @@ pub(super) fn signature(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> 
     signature
 }
 
-/// Returns whether a `(seq, hash, signature)` head was not signed by this key. Ed25519 is deterministic, so signing again and
+/// Returns whether a head was not signed by this key. Ed25519 is deterministic, so signing again and
 /// comparing is enough.
-pub(super) fn is_foreign(key: &SigningKey, chain: &str, head: &Row) -> bool {
-    head.int(0) != 0 && signature(key, chain, head.int(0), head.str(1)) != head.str(2)
+pub(super) fn is_foreign(key: &SigningKey, chain: &str, head: &WriterHead) -> bool {
+    head.seq != 0 && signature(key, chain, head.seq, &head.hash) != head.signature
 }
 
 /// Builds the `continued` entry that follows an unverified head.
@@ -53,9 +57,5 @@ pub(super) async fn save_checkpoint(tx: &mut Tx, chain: &str, seq: i64, at: i64)
         "a ledger chain continues from a head that these keys did not sign: unless a key rotation is in progress, run \
          `civilhub ledger verify`"
     );
-    // Lock the head, so that a key rotation has either re-signed it already or waits and then finds the checkpoint.
-    tx.put("UPDATE ledger_head SET seq = seq WHERE chain = $1", [chain.into()]).await?;
-    let sql = "INSERT INTO ledger_checkpoint (chain, seq, hash, at, signature) \
-               SELECT chain, seq, hash, CAST($3 AS BIGINT), signature FROM ledger_head WHERE chain = $1 AND seq = $2 ON CONFLICT DO NOTHING";
-    tx.put(sql, [chain.into(), seq.into(), at.into()]).await
+    chains::copy_head_to_checkpoint(tx, chain, seq, at).await
 }

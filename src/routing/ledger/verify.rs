@@ -7,36 +7,28 @@
 
 use std::collections::BTreeMap;
 
-use ed25519_dalek::{Signature, Verifier, VerifyingKey};
-use serde::Serialize;
+use ed25519_dalek::VerifyingKey;
 
-use super::{
+use crate::{
     archive::{Part, index::PartIndex, parts_with_errors, widened},
-    chain::{GENESIS, head_text},
-    damage::{self, CheckedRow},
     full_chain::{self, ChainSegment},
-    line::LedgerRow,
     pack_index::PackIndex,
-    page, root,
+    page,
+    repository::{
+        chains::{self, ChainEnd},
+        receipts,
+    },
+    row::{GENESIS, LedgerRow},
+    signature::{check_signature, stored_roots},
     walk::{ChainChecker, SignedPositions},
 };
 use db::{Error, Store};
-use errors::{Code, Fault};
+use errors::Fault;
 
-/// A row of the ledger was changed, removed or inserted.
-pub const BROKEN: Code = Code::new(8101);
-/// Rows at the end of a chain are missing: its signed end, a checkpoint or a root lies beyond what is there.
-pub const TRUNCATED: Code = Code::new(8102);
-/// The signature of a chain's head, a checkpoint or a root is not the hub's.
-pub const FORGED: Code = Code::new(8103);
-
-/// The result of a verification: the numbers of chains and valid rows, and the errors.
-#[derive(Debug, Default, Serialize)]
-pub struct Report {
-    pub chains: usize,
-    pub rows: i64,
-    pub faults: Vec<Fault>,
-}
+pub use crate::{
+    codes::{BROKEN, FORGED, TRUNCATED},
+    walk::Report,
+};
 
 /// Verifies all chains in the database and the archive. Holds at most one archive part in memory.
 pub async fn verify(store: &Store, key: &VerifyingKey) -> Result<Report, Error> {
@@ -48,15 +40,13 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     let mut report = Report::default();
     let mut positions: BTreeMap<String, SignedPositions> = BTreeMap::new();
     // Read receipts before the heads, because a receipt is committed with its chain's head.
-    let (receivers, damaged): (Vec<_>, Vec<_>) = receivers(store).await?.into_iter().partition(|row| row.is_intact);
-    report.faults.extend(damaged.iter().map(|row| row.fault("receipt")));
+    let (receivers, damaged) = receipts::receivers(store).await?;
+    report.faults.extend(damaged);
     // Read roots first too, because a newer root would refer to rows beyond the checkpoints read.
-    let roots = root::stored_roots(store, keys).await?;
-    let sql =
-        "SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint";
-    for row in damage::read(store, "tntt", sql, &[]).await? {
-        report.faults.extend(check_signature(&row, keys));
-        let head = read_head(&row);
+    let roots = stored_roots(store, keys).await?;
+    for stored in chains::heads_and_checkpoints(store).await? {
+        report.faults.extend(check_signature(&stored, keys));
+        let head = stored.head;
         positions.entry(head.chain).or_default().mark(head.seq, head.hash);
     }
     for (seq, root) in roots {
@@ -72,7 +62,7 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     for chain in full_chain::chains(store).await? {
         positions.entry(chain).or_default();
     }
-    for chain in receivers.iter().map(|row| format!("deliver.{}", row.text(0))).filter(|chain| !positions.contains_key(chain)) {
+    for chain in receivers.iter().map(|receiver| format!("deliver.{receiver}")).filter(|chain| !positions.contains_key(chain)) {
         let fault = Fault::new(TRUNCATED, "the receiver has receipts, but its chain is missing").in_file(chain);
         report.faults.push(fault.hint("the chain was removed together with its signed head"));
     }
@@ -97,33 +87,6 @@ fn overlapping(parts: &[Part]) -> Vec<Fault> {
         *reached = part.last.max(*reached);
     }
     faults
-}
-
-/// Lists the receivers that have receipts. An unmigrated database lacks the index for this, so a sample is used there.
-async fn receivers(store: &Store) -> Result<Vec<CheckedRow>, Error> {
-    if store.read_if_exists("ledger_root", "SELECT COUNT(*) FROM ledger_root", &[]).await?.is_empty() {
-        let sql = "SELECT DISTINCT subscription FROM (SELECT subscription FROM receipt LIMIT 1000000) AS sample";
-        return damage::read(store, "t", sql, &[]).await;
-    }
-    damage::read(store, "t", &damage::distinct_values_sql("receipt", "subscription", "one"), &[]).await
-}
-
-/// Reads the chain, sequence number and hash of a head or checkpoint row, even if it is damaged.
-pub(super) fn read_head(row: &CheckedRow) -> root::ChainHead {
-    root::ChainHead { chain: row.text(0), seq: row.int(1), hash: row.text(2) }
-}
-
-/// Returns an error if none of these keys signed the `(chain, seq, hash, signature)` row.
-pub(super) fn check_signature(row: &CheckedRow, keys: &[VerifyingKey]) -> Option<Fault> {
-    let root::ChainHead { chain, seq, hash } = read_head(row);
-    let (text, bytes) = (head_text(&chain, seq, &hash), hex::decode(row.text(3)).unwrap_or_default());
-    let is_ours = |signature: Signature| keys.iter().any(|key| key.verify(text.as_bytes(), &signature).is_ok());
-    if row.is_intact && Signature::from_slice(&bytes).is_ok_and(is_ours) {
-        return None;
-    }
-    let message = if row.is_intact { "the signature does not match" } else { "a signed head or checkpoint cannot be read" };
-    let fault = Fault::new(FORGED, message).in_file(chain).at_row(seq.unsigned_abs());
-    Some(fault.hint("compare with a backup of the database"))
 }
 
 impl ChainChecker<'_> {
@@ -188,7 +151,7 @@ fn stray_row_error(chain: &str, seq: i64) -> Fault {
 
 async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, report: &mut Report) -> Result<(), Error> {
     let (end, mut walk) = (marks.end(), ChainChecker::starting_after(chain, marks, 0, GENESIS));
-    let first = page::rows(store, chain, i64::MIN, 1).await?;
+    let first = chains::rows_after(store, chain, i64::MIN, 1).await?;
     report.faults.extend(first.first().filter(|row| row.seq < 1).map(|row| stray_row_error(chain, row.seq)));
     loop {
         let (mut lines, pack_index) = match full_chain::next_segment(store, chain, walk.seq).await? {
@@ -230,12 +193,9 @@ fn unindexed_error(chain: &str, seq: i64, table: &str) -> Fault {
 /// Reports rows beyond the signed head. Rows up to `end` exist, possibly only in the archive. Rows and head are committed
 /// together, so one query sees both or neither.
 async fn check_unsigned_rows(store: &Store, chain: &str, end: i64, report: &mut Report) -> Result<(), Error> {
-    let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
-    let rows = damage::read(store, "nn", sql, &[chain.into()]).await?;
-    let Some(row) = rows.first() else { return Ok(()) };
     // A value of the wrong type is reported separately.
-    let [last, head] = [0, 1].map(|column| row.int(column));
-    let last = last.max(end);
+    let Some(ChainEnd { last_row, head }) = chains::chain_end(store, chain).await? else { return Ok(()) };
+    let last = last_row.max(end);
     if last > head {
         let fault = Fault::new(TRUNCATED, format!("the signed head of the chain is row {head}, but the chain has row {last}"));
         report.faults.push(

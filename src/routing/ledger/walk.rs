@@ -3,31 +3,35 @@
 use std::collections::BTreeMap;
 
 use ed25519_dalek::VerifyingKey;
+use serde::Serialize;
 
-use super::{
-    Kind, damage,
-    line::LedgerRow,
-    root,
-    verify::{BROKEN, FORGED, Report, check_signature, read_head},
+use crate::{
+    Kind,
+    codes::{BROKEN, FORGED},
+    repository::chains::{self, ChainHead},
+    row::LedgerRow,
+    signature::{check_signature, stored_roots},
 };
 use db::{Error, Store};
 use errors::Fault;
 
-/// Selects the head, and the checkpoints from `$2` up to the first at or after `$3`. One statement, because a writer updates
-/// both.
-const AROUND: &str = "SELECT chain, seq, hash, signature FROM ledger_head WHERE chain = $1 AND seq >= $2 \
-     UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint WHERE chain = $1 AND seq >= $2 \
-     AND seq <= COALESCE((SELECT MIN(seq) FROM ledger_checkpoint WHERE chain = $1 AND seq >= $3), $3)";
+/// The result of a verification: the numbers of chains and valid rows, and the errors.
+#[derive(Debug, Default, Serialize)]
+pub struct Report {
+    pub chains: usize,
+    pub rows: i64,
+    pub faults: Vec<Fault>,
+}
 
 /// The trusted public keys and the chain heads from the stored roots. Loaded once, because there is a root for every day.
 pub(super) struct TrustAnchors {
     keys: Vec<VerifyingKey>,
-    heads: Vec<root::ChainHead>,
+    heads: Vec<ChainHead>,
 }
 
 impl TrustAnchors {
     pub async fn of(store: &Store, keys: Vec<VerifyingKey>) -> Result<Self, Error> {
-        let roots = root::stored_roots(store, &keys).await?;
+        let roots = stored_roots(store, &keys).await?;
         Ok(Self { keys, heads: roots.into_iter().filter_map(|(_, root)| root).flat_map(|root| root.chains).collect() })
     }
 }
@@ -46,15 +50,14 @@ impl SignedPositions {
         after: i64,
         last: i64,
     ) -> Result<Option<Self>, Error> {
-        let rows = damage::read(store, "tntt", AROUND, &[chain.into(), after.into(), last.into()]).await?;
-        let ends: Vec<root::ChainHead> = rows.iter().map(read_head).collect();
-        let Some(until) = ends.iter().map(|end| end.seq).filter(|seq| *seq >= last).min() else { return Ok(None) };
+        let heads = chains::heads_around(store, chain, after, last).await?;
+        let Some(until) = heads.iter().map(|stored| stored.head.seq).filter(|seq| *seq >= last).min() else { return Ok(None) };
         let mut marks = Self::default();
-        for (row, end) in rows.iter().zip(ends).filter(|(_, end)| end.seq <= until) {
-            if check_signature(row, &trusted.keys).is_some() {
+        for stored in heads.into_iter().filter(|stored| stored.head.seq <= until) {
+            if check_signature(&stored, &trusted.keys).is_some() {
                 return Ok(None);
             }
-            marks.mark(end.seq, end.hash);
+            marks.mark(stored.head.seq, stored.head.hash);
         }
         for end in trusted.heads.iter().filter(|end| (after..=until).contains(&end.seq) && end.chain == chain) {
             marks.mark(end.seq, end.hash.clone());

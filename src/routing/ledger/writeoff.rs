@@ -8,10 +8,11 @@ use std::sync::Arc;
 use ed25519_dalek::SigningKey;
 use serde_json::json;
 
-use super::{
+use crate::{
     Entry, Kind,
     books::{self, BalanceRow},
     chain::append_shared,
+    repository::books::{has_open_reread, reduce_written_off, set_written_off},
 };
 use db::{
     Error, Store,
@@ -30,8 +31,10 @@ pub const NOT_WRITTEN_OFF: Code = Code::new(8107);
 pub async fn write_off(
     store: &Store,
     key: &Arc<SigningKey>,
-    (system, date): (&str, &str),
-    (who, reason): (&str, &str),
+    system: &str,
+    date: &str,
+    who: &str,
+    reason: &str,
 ) -> Result<i64, Error> {
     ensure_gap_is_certain(store, system).await?;
     let lines = books::confirmed_books(store, Some(date)).await?;
@@ -44,9 +47,7 @@ pub async fn write_off(
     ensure_gap_is_certain(store, system).await?;
     let records = line.missing();
     let mut tx = store.begin().await?;
-    let sql = "INSERT INTO written_off (system, bookdate, records) VALUES ($1, $2, $3) \
-               ON CONFLICT (system, bookdate) DO UPDATE SET records = excluded.records";
-    tx.execute(sql, &[system.into(), date.into(), (line.lost + records).into()]).await?;
+    set_written_off(&mut tx, system, date, line.lost + records).await?;
     let entry = Entry {
         kind: Kind::WrittenOff,
         event_id: String::new(),
@@ -74,9 +75,7 @@ impl LateArrivals {
         lines.retain(|line| line.unrouted() < line.written_off);
         let previous = std::mem::replace(&mut self.0, lines);
         for line in self.0.iter().filter(|line| previous.contains(line)) {
-            let sql = "UPDATE written_off SET records = $1 WHERE system = $2 AND bookdate = $3 AND records = $4";
-            let args = [line.unrouted().into(), line.system.as_str().into(), line.date.as_str().into(), line.written_off.into()];
-            store.write(sql, &args).await?;
+            reduce_written_off(store, &line.system, &line.date, line.written_off, line.unrouted()).await?;
         }
         Ok(())
     }
@@ -88,7 +87,7 @@ async fn ensure_gap_is_certain(store: &Store, system: &str) -> Result<(), Error>
     if !process::list(store).await?.iter().any(Process::is_alive) {
         return Err(not_written_off("no hub is running to count the queued records".to_owned(), "start the hub first"));
     }
-    if !store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty() {
+    if has_open_reread(store, system).await? {
         let hint = format!("try again when the reread is done, or stop it with `civilhub adapter reread {system} --stop`");
         return Err(not_written_off(format!("a reread of `{system}` is still running"), &hint));
     }

@@ -9,6 +9,7 @@
 //! repeatedly killed from outside therefore blames no message and soon regains its throughput.
 
 pub mod probe;
+mod repository;
 #[cfg(test)]
 mod tests;
 pub mod work;
@@ -16,7 +17,6 @@ pub mod work;
 use std::ops::Range;
 
 use rustc_hash::{FxHashMap, FxHashSet};
-use serde_json::json;
 
 use bus::Received;
 use db::{Error, Store, process, sealed::UNDECRYPTABLE};
@@ -52,8 +52,7 @@ pub struct PoisonTracker {
 impl PoisonTracker {
     /// Loads the ids of the poison messages already identified at this stage.
     pub async fn open(store: &Store, stage: &'static str, child: Option<&probe::ProbeCommand>) -> Result<Self, Error> {
-        let rows = store.read("SELECT message_id FROM attempt WHERE stage = $1", &[poison_stage(stage).into()]).await?;
-        let known_poison = rows.iter().map(|row| row.text(0)).collect();
+        let known_poison = repository::message_ids(store, &poison_stage(stage)).await?;
         Ok(Self { store: store.clone(), stage, probe: child.cloned(), known_poison, uncounted: None })
     }
 
@@ -76,7 +75,7 @@ impl PoisonTracker {
             if let Some(stage) = Stage::parse(self.stage) {
                 record::redelivered(stage, redelivered.len());
             }
-            counted = count(&self.store, self.stage, &redelivered, 2).await?;
+            counted = repository::count_attempts(&self.store, self.stage, &redelivered, 2).await?;
         }
         let attempts = |received: &Received| {
             let before = self.known_poison.contains(&received.id).then_some(PROBE_FROM_ATTEMPT);
@@ -120,7 +119,7 @@ impl<'a> BatchTriage<'a> {
     async fn remember(&mut self, batch: &[Received]) -> Result<(), Error> {
         let ids: Vec<&str> = self.poison.keys().map(|index| batch[*index].id.as_str()).collect();
         if !ids.is_empty() {
-            count(&self.tracker.store, &poison_stage(self.tracker.stage), &ids, 1).await?;
+            repository::count_attempts(&self.tracker.store, &poison_stage(self.tracker.stage), &ids, 1).await?;
             self.tracker.known_poison.extend(ids.into_iter().map(str::to_owned));
         }
         Ok(())
@@ -158,8 +157,13 @@ impl<'a> BatchTriage<'a> {
         if !self.is_alone(part) || self.tracker.uncounted.take_if(|id| *id == batch[part.start].id).is_some() {
             return Ok(());
         }
-        let counted =
-            count(&self.tracker.store, &isolated_stage(self.tracker.stage), &[batch[part.start].id.as_str()], 1).await?;
+        let counted = repository::count_attempts(
+            &self.tracker.store,
+            &isolated_stage(self.tracker.stage),
+            &[batch[part.start].id.as_str()],
+            1,
+        )
+        .await?;
         let crashes = counted.values().next().map_or(0, |times| times - 1);
         if crashes >= MAX_ISOLATED_CRASHES {
             self.mark_as_poison(batch, part.start, self.suspects.get(&part.start).copied().unwrap_or(crashes));
@@ -178,8 +182,7 @@ impl<'a> BatchTriage<'a> {
         // Prefer to record this in the database. The in-memory state ends with the consumer, which the broker cancels every
         // half hour during such a wait.
         let id = &batch[part.start].id;
-        let sql = "UPDATE attempt SET attempts = attempts - 1 WHERE message_id = $1 AND stage = $2";
-        if self.tracker.store.write(sql, &[id.as_str().into(), isolated_stage(self.tracker.stage).into()]).await.is_err() {
+        if repository::undo_attempt(&self.tracker.store, &isolated_stage(self.tracker.stage), id).await.is_err() {
             self.tracker.uncounted = Some(id.clone());
         }
     }
@@ -207,24 +210,15 @@ impl<'a> BatchTriage<'a> {
         for index in part.clone() {
             let received = &batch[index];
             if received.redelivered {
-                counted.push(json!([received.id]));
+                counted.push(received.id.as_str());
             }
             if tracker.known_poison.contains(&received.id) && !self.poison.contains_key(&index) {
-                cleared.push(json!([received.id]));
+                cleared.push(received.id.as_str());
             }
         }
-        delete(&tracker.store, counted, [tracker.stage, &isolated_stage(tracker.stage)]).await?;
-        delete(&tracker.store, cleared, [poison_stage(tracker.stage).as_str(); 2]).await
+        repository::delete_attempts(&tracker.store, &counted, [tracker.stage, &isolated_stage(tracker.stage)]).await?;
+        repository::delete_attempts(&tracker.store, &cleared, [poison_stage(tracker.stage).as_str(); 2]).await
     }
-}
-
-async fn delete(store: &Store, ids: Vec<serde_json::Value>, stages: [&str; 2]) -> Result<(), Error> {
-    if ids.is_empty() {
-        return Ok(());
-    }
-    let sql = "DELETE FROM attempt WHERE stage IN ($2, $3) AND message_id IN (SELECT value ->> 0 FROM {rows})";
-    store.write(sql, &[serde_json::Value::Array(ids).to_string().into(), stages[0].into(), stages[1].into()]).await?;
-    Ok(())
 }
 
 /// Returns the stage name under which attempts of isolated messages are counted.
@@ -235,17 +229,6 @@ fn isolated_stage(stage: &str) -> String {
 /// Returns the stage name under which known poison messages are stored.
 fn poison_stage(stage: &str) -> String {
     format!("{stage}, convicted")
-}
-
-/// Increments the attempt count of each message, starting at `first` for a new one. Returns the new counts.
-async fn count(store: &Store, stage: &str, ids: &[&str], first: i64) -> Result<FxHashMap<String, i64>, Error> {
-    let mut tx = store.begin().await?;
-    let sql = "INSERT INTO attempt (message_id, stage, attempts) SELECT DISTINCT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} WHERE true \
-               ON CONFLICT (message_id, stage) DO UPDATE SET attempts = attempt.attempts + 1 RETURNING message_id, attempts";
-    let ids: serde_json::Value = ids.iter().map(|id| json!([id])).collect();
-    let rows = tx.read(sql, &[(&ids).into(), stage.into(), first.into()]).await?;
-    tx.commit().await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 fn fault(attempts: i64) -> Fault {

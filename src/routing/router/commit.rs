@@ -4,13 +4,18 @@ use std::collections::BTreeMap;
 
 use super::{Item, RouteOutcome, Router, ledger_entries, supervise, versions};
 use ::versions::latest::Packer;
-use db::{Arg, Error, Tx};
+use db::{Error, Tx};
 use dead_letters::{
     DeadLetter,
     replay::{self, orphans},
 };
 use identity::index::reassign::{self, late};
-use ledger::{Entry, chain::Chain, outstanding, source_counts};
+use ledger::{
+    Entry,
+    arrival::{self, Outcome},
+    chain::Chain,
+    outstanding, source_counts,
+};
 use model::{clock, event::Event};
 
 /// Commits the outcomes of a batch. `lookup` marks when its persons were resolved. No message is acknowledged before this
@@ -102,36 +107,21 @@ async fn close_dead_letters(tx: &mut Tx, decided: &[&Item]) -> Result<Vec<Entry>
         return Ok(Vec::new());
     }
     replay::close_replayed(tx, replayed.iter().map(|(_, dead_letter)| dead_letter.id.as_str())).await?;
-    let occurrences = dead_letters::json_ids(replayed.iter().map(|(_, dead_letter)| dead_letter.occurrence.as_str()));
-    tx.execute("DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[occurrences.into()]).await?;
+    let occurrences: Vec<&str> = replayed.iter().map(|(_, dead_letter)| dead_letter.occurrence.as_str()).collect();
+    arrival::delete(tx, &occurrences).await?;
     replay::release_followers(tx, "route", "", replayed.iter().map(|(item, _)| item.event.partitionkey.as_str())).await
 }
 
 async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
-    let mut rows: Vec<_> = decided
-        .iter()
-        .map(|item| {
-            let (state, open, parked) = match &item.outcome {
-                RouteOutcome::Dispatched(copies) => ("dispatched", copies.len(), 0_usize),
-                RouteOutcome::Parked(_) => ("dispatched", 1, 1),
-                RouteOutcome::Rejected(_) => ("rejected", 0, 0),
-                RouteOutcome::Superseded => ("superseded", 0, 0),
-                _ => ("duplicate", 0, 0),
-            };
-            let event = &item.event;
-            (&event.occurrence, event.account(), &event.bookdate, state, open, parked)
-        })
-        .collect();
-    // Sort in the lock order that [`ledger::arrival`] requires.
-    rows.sort_unstable();
-    // Add to the counts instead of setting them, because a lane may already have counted its delivery.
-    tx.put(
-        "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
-         SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, CAST(value ->> 4 AS BIGINT), CAST(value ->> 5 AS BIGINT) FROM {rows} WHERE true \
-         ON CONFLICT (occurrence) DO UPDATE SET state = excluded.state, open = arrival.open + excluded.open, parked = arrival.parked + excluded.parked",
-        [Arg::rows(rows)],
-    )
-    .await
+    let outcome = |item: &Item| match &item.outcome {
+        RouteOutcome::Dispatched(copies) => Outcome::Dispatched(copies.len()),
+        RouteOutcome::Parked(_) => Outcome::Parked,
+        RouteOutcome::Rejected(_) => Outcome::Rejected,
+        RouteOutcome::Superseded => Outcome::Superseded,
+        _ => Outcome::Duplicate,
+    };
+    let records: Vec<_> = decided.iter().map(|item| (&item.event, outcome(item))).collect();
+    arrival::count_routed(tx, &records).await
 }
 
 /// Records which persons each dispatched event refers to, using the keys that its receivers get.

@@ -7,7 +7,8 @@ mod sequence_scale;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{BLOCKED_BY_EARLIER, Item, RouteOutcome};
-use db::{Arg, Error, Store};
+use crate::repository::{self, StoredState};
+use db::{Error, Store};
 use dead_letters::{
     hold::{self, BatchDeadLetters, KeyedDeadLetter},
     replay::replay_occurrence,
@@ -17,7 +18,7 @@ use model::{
     cases,
     event::{Event, Occurrence, Quality, event::QualityLevel},
 };
-use versions::latest::{self, WITHOUT_BODY};
+use versions::latest;
 
 /// The latest accepted version of an object.
 struct LatestVersion {
@@ -48,33 +49,24 @@ pub(crate) struct BatchState {
 /// Loads the state of a batch in one query. More are needed only if a key has dead letters, or a bank response is dated before
 /// its payment.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<BatchState, Error> {
-    let keys = Arg::rows(items.iter().map(|item| (&item.event.occurrence, &item.object, &item.event.partitionkey)));
-    let sql = format!(
-        "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM {{rows}} CROSS JOIN arrival \
-         WHERE occurrence = value ->> 0 AND state <> 'early' \
-         UNION ALL SELECT CASE WHEN {WITHOUT_BODY} AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, \
-         object_id, said, sequence, state, county, turn FROM {{rows}} CROSS JOIN fence WHERE object_id = value ->> 1 \
-         UNION ALL SELECT 'p', k.name, '', 0, '', 0, 0 FROM (SELECT DISTINCT value ->> 2 AS name FROM {{rows}}) AS k \
-         WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'route' AND subscription = '' \
-         ORDER BY state, place LIMIT 1) IS NOT NULL"
-    );
+    let records: Vec<_> = items.iter().map(|item| (&item.event, item.object.as_str())).collect();
+    let stored = repository::batch_states(store, &records).await?;
     let (mut batch_state, mut blocked_keys) = (BatchState::default(), FxHashSet::default());
-    for row in store.read(&sql, &[keys]).await? {
-        match row.str(0) {
-            "o" => drop(batch_state.seen.insert(row.str(1).into())),
-            "f" | "b" => {
-                if row.str(0) == "b" {
-                    batch_state.hash_only.insert(row.text(1));
+    for state in stored.iter() {
+        match state {
+            StoredState::Counted { occurrence } => drop(batch_state.seen.insert(occurrence.into())),
+            StoredState::Latest { object, content_key, sequence, case_state, area, ordinal, is_hash_only } => {
+                if is_hash_only {
+                    batch_state.hash_only.insert(object.to_owned());
                 }
-                batch_state.states.extend(cases::CaseState::read(row.str(4)).map(|state| (row.text(1), state)));
-                batch_state.latest.insert(
-                    row.text(1),
-                    LatestVersion { sequence: row.int(3), content_key: row.text(2), area: row.int(5), ordinal: row.int(6) },
-                );
+                batch_state.states.extend(cases::CaseState::read(case_state).map(|state| (object.to_owned(), state)));
+                let version = LatestVersion { sequence, content_key: content_key.to_owned(), area, ordinal };
+                batch_state.latest.insert(object.to_owned(), version);
             }
-            _ => drop(blocked_keys.insert(row.text(1))),
+            StoredState::DeadLetters { key } => drop(blocked_keys.insert(key.to_owned())),
         }
     }
+    drop(stored);
     batch_state.load_previous_sequences(store, items).await?;
     if !blocked_keys.is_empty() {
         let batch = items.iter().map(|item| (item.event.partitionkey.as_str(), item.event.id.as_str()));

@@ -20,6 +20,7 @@ mod metrics;
 mod partition;
 mod previous_versions;
 mod removed_id_numbers;
+mod repository;
 mod resolve_persons;
 mod reused_keys;
 mod supervise;

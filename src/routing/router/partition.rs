@@ -55,7 +55,7 @@ async fn session(router: &Router, partition: u16, cancel: &CancellationToken) ->
         .await
         .map_err(|error| text(&error))?;
     let mut tracker = PoisonTracker::open(&router.store, "route", router.probe.as_ref()).await.map_err(|error| text(&error))?;
-    let mut session = Session { router, chain: chain.packing(router.keys.packs()), packer: Packer::new(partition), cancel };
+    let mut session = Session { router, chain: chain.packing(true), packer: Packer::new(partition), cancel };
     let mut consumer = router.bus.consume(&Queue::Records(partition), router.prefetch).await.map_err(|error| text(&error))?;
     while !cancel.is_cancelled() {
         let max = router.store.batch(router.batch);

@@ -10,7 +10,7 @@ use super::{
     Item, RouteOutcome, Router,
     previous_versions::{person_references, versions},
 };
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 use errors::Code;
 use model::{
     cases::Flag,
@@ -18,7 +18,7 @@ use model::{
     event::{Event, EventId},
     schema::SchemaRegistry,
 };
-use versions::facts::alert;
+use versions::{facts::alert, repository::objects::events_in_history};
 
 /// A record replaced one about another person on another day, or one about an earlier hospital stay.
 const KEY_REUSED: Code = Code::new(7413);
@@ -93,9 +93,8 @@ async fn formerly_current(store: &Store, items: Vec<&Item>) -> Result<BTreeSet<S
     if items.is_empty() {
         return Ok(BTreeSet::new());
     }
-    let sql = "SELECT event_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 AND event_id = value ->> 1";
-    let rows = store.read(sql, &[Arg::rows(items.iter().map(|item| (&item.object, &item.event.id)))]).await?;
-    Ok(rows.iter().map(|row| row.text(0)).collect())
+    let versions: Vec<_> = items.iter().map(|item| (&item.object, &item.event.id)).collect();
+    events_in_history(store, &versions).await
 }
 
 impl EventIdentity {

@@ -7,12 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::de::IgnoredAny;
 
+use crate::repository::partners::{StoredCopy, stored_copies};
 use db::{
-    Arg, Error, Row, Store,
+    Error, Store,
     pack::{Pack, pack_chunks},
     process,
 };
 use settings::keys::Keys;
+
+pub use crate::repository::partners::DeliveryTable;
 
 /// The maximum number of deliveries per pack. `MIN_PER_PACK` is the minimum.
 const MAX_PER_PACK: usize = 64;
@@ -22,15 +25,6 @@ const PACKS_PER_QUERY: usize = 32;
 /// The prefix of a reference to the row that holds the pack. Neither base64 nor JSON starts with it.
 const PACK_REFERENCE_PREFIX: char = '@';
 
-/// The table in which deliveries are stored.
-#[derive(Debug, Clone, Copy)]
-pub enum DeliveryTable {
-    /// The mailbox, which keeps deliveries until the partner acknowledges them.
-    Mailbox,
-    /// The sent history, which keeps deliveries for some days.
-    Sent,
-}
-
 /// Encrypts, and for large batches packs, `(id, body)` deliveries. Returns the `body` column of each row.
 ///
 /// # Errors
@@ -39,7 +33,7 @@ pub fn encrypt_bodies(keys: &Keys, deliveries: &[(&str, &[u8])]) -> Result<Vec<S
     let mut bodies = Vec::with_capacity(deliveries.len());
     for chunk in pack_chunks(deliveries, MAX_PER_PACK, |(_, body)| body.len()) {
         match chunk {
-            [others @ .., (last, _)] if chunk.len() >= MIN_PER_PACK && keys.packs() => {
+            [others @ .., (last, _)] if chunk.len() >= MIN_PER_PACK => {
                 let pack = Pack::of(chunk.iter().flat_map(|(id, body)| [id.as_bytes(), body]))?;
                 bodies.extend(std::iter::repeat_n(format!("{PACK_REFERENCE_PREFIX}{last}"), others.len()));
                 bodies.push(keys.seal(&pack.compressed()?));
@@ -58,14 +52,14 @@ impl DeliveryTable {
     pub async fn read(self, store: &Store, keys: &Keys, ids: &[&str]) -> Result<BTreeMap<String, Vec<u8>>, Error> {
         let mut decryptor =
             DeliveryDecryptor { keys, wanted: ids.iter().copied().collect(), found: BTreeMap::new(), undecryptable_at: None };
-        let rows = self.rows(store, ids).await?;
+        let rows = stored_copies(store, self, ids).await?;
         for row in &rows {
             decryptor.take(row);
         }
-        let remaining = rows.iter().filter(|row| !decryptor.found.contains_key(row.str(0)));
-        let holders: BTreeSet<&str> = remaining.filter_map(|row| row.str(1).strip_prefix(PACK_REFERENCE_PREFIX)).collect();
+        let remaining = rows.iter().filter(|row| !decryptor.found.contains_key(row.delivery_id()));
+        let holders: BTreeSet<&str> = remaining.filter_map(|row| row.body().strip_prefix(PACK_REFERENCE_PREFIX)).collect();
         for holders in Vec::from_iter(holders).chunks(PACKS_PER_QUERY) {
-            for row in self.rows(store, holders).await? {
+            for row in stored_copies(store, self, holders).await? {
                 decryptor.take(&row);
             }
         }
@@ -76,17 +70,7 @@ impl DeliveryTable {
             tracing::warn!(code = %db::sealed::UNDECRYPTABLE, "skipping a damaged stored delivery");
         }
         // A pack still contains deliveries whose rows have been cleared, so filter by the rows.
-        Ok(rows.iter().filter_map(|row| decryptor.found.remove_entry(row.str(0))).collect())
-    }
-
-    async fn rows(self, store: &Store, ids: &[&str]) -> Result<Vec<Row>, Error> {
-        let sql = match self {
-            Self::Mailbox => {
-                "SELECT delivery_id, body, at FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) AND body <> ''"
-            }
-            Self::Sent => "SELECT delivery_id, body, at FROM partner_sent WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})",
-        };
-        if ids.is_empty() { Ok(Vec::new()) } else { store.read(sql, &[Arg::rows(ids)]).await }
+        Ok(rows.iter().filter_map(|row| decryptor.found.remove_entry(row.delivery_id())).collect())
     }
 }
 
@@ -99,20 +83,20 @@ struct DeliveryDecryptor<'a> {
 }
 
 impl DeliveryDecryptor<'_> {
-    /// Decrypts an `(id, body, at)` row and collects the wanted deliveries from it.
-    fn take(&mut self, row: &Row) {
-        let opened = match row.str(1) {
+    /// Decrypts a row and collects the wanted deliveries from it.
+    fn take(&mut self, row: &StoredCopy) {
+        let opened = match row.body() {
             body if body.starts_with(PACK_REFERENCE_PREFIX) => return,
-            // A legacy row with an unencrypted body.
+            // Format 1 stored the body unencrypted.
             body if body.starts_with('{') => serde_json::from_str::<IgnoredAny>(body).is_ok().then(|| body.as_bytes().to_vec()),
             body => self.keys.open(body),
         };
         let Some(opened) = opened else {
-            self.undecryptable_at = self.undecryptable_at.max(Some(row.int(2)));
+            self.undecryptable_at = self.undecryptable_at.max(Some(row.at()));
             return;
         };
         let Some(pack) = Pack::open(&opened) else {
-            self.found.insert(row.text(0), opened);
+            self.found.insert(row.delivery_id().to_owned(), opened);
             return;
         };
         for [id, body] in pack.texts().unwrap_or_default().as_chunks().0 {

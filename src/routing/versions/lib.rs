@@ -3,4 +3,6 @@
 pub mod copies;
 pub mod facts;
 pub mod latest;
-pub mod subjects;
+pub mod repository;
+
+pub use repository::partners as subjects;

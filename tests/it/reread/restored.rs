@@ -145,7 +145,7 @@ async fn the_gap_is_written_off(fixture: &Fixture) {
     let store = &fixture.pipeline.store;
     let day = books(store, None, 0).await.unwrap().into_iter().find(|line| line.gap == 1).unwrap().date;
     let write_off = async || {
-        let done = writeoff::write_off(store, &fixture.pipeline.keys.ledger, ("toy", day.as_str()), ("li", "restore")).await;
+        let done = writeoff::write_off(store, &fixture.pipeline.keys.ledger, "toy", day.as_str(), "li", "restore").await;
         done.map_err(|error| error.to_string())
     };
     assert!(write_off().await.unwrap_err().contains("no hub is running"));

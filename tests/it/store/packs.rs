@@ -57,7 +57,7 @@ async fn write(store: &Store, batches: &[usize]) -> Vec<LedgerRow> {
         for Entry { kind, event_id, system, bookdate, dataset, body } in entries {
             let (seq, previous_hash) = lines.last().map_or((1, GENESIS), |line| (line.seq + 1, &line.hash));
             let (at, kind, body) = (chain.written(), kind.as_str().to_owned(), body.to_string());
-            let hash = row_hash(previous_hash, CHAIN, (seq, at), [&kind, &event_id, &system, &bookdate, &dataset, &body]);
+            let hash = row_hash(previous_hash, CHAIN, seq, at, [&kind, &event_id, &system, &bookdate, &dataset, &body]);
             lines.push(LedgerRow { chain: CHAIN.into(), seq, at, kind, event_id, system, bookdate, dataset, body, hash });
         }
         clock::advance(Duration::from_secs(1));

@@ -53,12 +53,6 @@ impl Keys {
         }
     }
 
-    /// Returns whether large batches are stored in packed form. This is false for a database created by the released version,
-    /// whose processes may still run during an upgrade and cannot read packs.
-    pub fn packs(&self) -> bool {
-        self.ids == IdScheme::Prefixed
-    }
-
     /// Derives a key for another purpose, as the HMAC-SHA256 of `label` under the hub's HMAC key.
     pub fn derive(&self, label: &str) -> [u8; 32] {
         let mut key = [0; 32];

@@ -9,47 +9,32 @@ use std::sync::Arc;
 use ed25519_dalek::SigningKey;
 use serde_json::json;
 
-use super::{CHAIN, RETURNING, add_parked, entry, per_occurrence, release_all_followers, revert_replay};
-use crate::Filter;
-use db::{Arg, Error, Row, Store, Tx};
-use ledger::{Entry, Kind, actor::Actor, chain};
-use model::clock;
+use super::{CHAIN, add_parked, entry, per_occurrence, release_all_followers, revert_replay};
+use crate::{
+    Filter, State,
+    repository::{self, Selection, Unmark},
+};
+use db::{Error, Store, Tx};
+use ledger::{Entry, Kind, actor::Actor, arrival, chain};
 use telemetry::log::redact_numbers;
 
 /// Number of dead letters per transaction.
 const CHUNK_SIZE: usize = 2_048;
-/// SQL condition for dead letters that await a decision.
-const OPEN: &str = "state IN ('parked', 'rejected')";
-/// SQL condition for replayable dead letters: those from the router or a lane. Rows that could not be decoded or mapped must be
-/// reread from the source instead. Messages that are not events are excluded, because they carry the names of a
-/// [placeholder](model::event::event::placeholder_event) and the router would not recognise them again.
-pub const REPLAYABLE: &str =
-    "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver') AND (system <> 'unknown' OR dataset <> 'unknown')";
-/// SQL condition for discards that can be undone: router dead letters whose body is still stored. Reconciliation counts them
-/// as rejected, and the version check compares them with later versions.
-///
-/// Deliveries are excluded, because nothing would stop one from overwriting a later delivery. Discards by the released
-/// version are excluded too. It recorded neither `settled_at` nor ordering, so they could overwrite a correction with the
-/// same sequence.
-const RECALLABLE: &str = "state = 'discarded' AND stage = 'route' AND body <> '' AND settled_at > 0 \
-                        AND (system <> 'unknown' OR dataset <> 'unknown')";
-/// SQL condition for the dead letters of the current chunk.
-const IN_CHUNK: &str = "id IN (SELECT value ->> 0 FROM {rows})";
 
 /// Returns the ids of the matching replayable dead letters, oldest first. A confirmed decision applies to exactly these, not
 /// to later ones.
 pub async fn replayable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
-    oldest_first(store, &format!("{} AND {REPLAYABLE}", filter.condition()), &filter.args()).await
+    repository::matching_ids(store, filter, Selection::Replayable).await
 }
 
 /// Returns the ids of the matching dead letters that can be discarded, oldest first.
 pub async fn discardable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
-    oldest_first(store, &format!("{} AND {OPEN}", filter.condition()), &filter.args()).await
+    repository::matching_ids(store, filter, Selection::Open).await
 }
 
 /// Returns the ids of the matching discarded dead letters that can still be replayed, oldest first.
 pub async fn recallable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
-    oldest_first(store, &format!("{} AND {RECALLABLE}", filter.condition()), &filter.args()).await
+    repository::matching_ids(store, filter, Selection::Recallable).await
 }
 
 /// Undoes a discard: marks [`recallable`] dead letters for replay and records the reason in the ledger. Returns how many were
@@ -59,7 +44,7 @@ pub async fn undo_discard(store: &Store, key: Arc<SigningKey>, ids: &[String], r
     let mut count = 0;
     for chunk in ids.chunks(CHUNK_SIZE) {
         let mut tx = store.begin().await?;
-        let rows = mark(&mut tx, chunk, RECALLABLE, "replaying", reason).await?;
+        let rows = repository::decide(&mut tx, chunk, Selection::Recallable, State::Replaying, reason).await?;
         let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
         chain::append_shared(&key, &mut tx, CHAIN, &entries).await?;
         tx.commit().await?;
@@ -91,8 +76,8 @@ pub async fn request_first<'a>(
 ) -> Result<(u64, &'a [String]), Error> {
     let reason = &redact_numbers(reason);
     let (chunk, rest) = ids.split_at(ids.len().min(CHUNK_SIZE));
-    let rows = mark(tx, chunk, OPEN, "replaying", reason).await?;
-    add_parked(tx, rows.iter().filter(|row| row.str(5) == "deliver"), -1).await?;
+    let rows = repository::decide(tx, chunk, Selection::Open, State::Replaying, reason).await?;
+    add_parked(tx, rows.iter(), -1).await?;
     let entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Replayed, reason)).collect();
     chain::append_shared(key, tx, CHAIN, &entries).await?;
     Ok((rows.len() as u64, rest))
@@ -105,16 +90,12 @@ pub async fn request_first<'a>(
 /// discarded.
 pub async fn discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &redact_numbers(reason);
-    let arrivals = "UPDATE arrival SET state = 'rejected', \
-                    open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
-                    parked = CASE WHEN parked > 0 THEN parked - CAST(value ->> 1 AS BIGINT) ELSE 0 END \
-                    FROM {rows} WHERE occurrence = value ->> 0";
     let mut count = 0;
     for chunk in ids.rchunks(CHUNK_SIZE) {
         let mut tx = store.begin().await?;
         super::orphans::lock_dead_letters(&mut tx).await?;
-        let rows = mark(&mut tx, chunk, OPEN, "discarded", reason).await?;
-        tx.execute(arrivals, &[per_occurrence(rows.iter())]).await?;
+        let rows = repository::decide(&mut tx, chunk, Selection::Open, State::Discarded, reason).await?;
+        arrival::reject_discarded(&mut tx, &per_occurrence(rows.iter())).await?;
         let mut entries: Vec<Entry> = rows.iter().map(|row| entry(row, Kind::Discarded, reason)).collect();
         entries.extend(release_all_followers(&mut tx, rows.iter()).await?);
         chain::append_shared(&key, &mut tx, CHAIN, &entries).await?;
@@ -127,11 +108,10 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason
 /// Stops a replay by reverting the dead letters that are not yet published, and returns their number. It starts with the
 /// newest, because the hub is publishing the oldest meanwhile.
 pub async fn stop(store: &Store, by: Actor<'_>) -> Result<u64, Error> {
-    let which = format!("WHERE {IN_CHUNK} AND state = 'replaying'");
     let mut count = 0;
-    for chunk in oldest_first(store, "state = 'replaying'", &[]).await?.rchunks(CHUNK_SIZE) {
+    for chunk in repository::replaying_ids(store).await?.rchunks(CHUNK_SIZE) {
         let mut tx = store.begin().await?;
-        let records = revert_replay(&mut tx, by.keys, &which, Arg::rows(chunk)).await?;
+        let records = revert_replay(&mut tx, by.keys, Unmark::Ids(chunk)).await?;
         if records > 0 {
             by.record_decision(&mut tx, "", json!({ "decision": "replay-stop", "records": records })).await?;
         }
@@ -139,18 +119,6 @@ pub async fn stop(store: &Store, by: Actor<'_>) -> Result<u64, Error> {
         count += records as u64;
     }
     Ok(count)
-}
-
-/// Selects dead letter ids, oldest first. The ids are selected once, so a dead letter that is parked again meanwhile is not
-/// processed twice.
-async fn oldest_first(store: &Store, condition: &str, args: &[Arg]) -> Result<Vec<String>, Error> {
-    let rows = store.read(&format!("SELECT id FROM dead WHERE {condition} ORDER BY place, id"), args).await?;
-    Ok(rows.into_iter().map(|row| row.text(0)).collect())
-}
-
-async fn mark(tx: &mut Tx, ids: &[String], from: &str, state: &str, reason: &str) -> Result<Vec<Row>, Error> {
-    let sql = format!("UPDATE dead SET state = $2, note = $3, settled_at = $4 WHERE {IN_CHUNK} AND {from} {RETURNING}");
-    tx.read(&sql, &[Arg::rows(ids), state.into(), reason.into(), clock::millis().into()]).await
 }
 
 #[cfg(test)]

@@ -1,11 +1,8 @@
 //! Prevents orphaned dead letters. A record is parked behind a dead letter that was looked up at the start of its batch. If
 //! that dead letter was discarded in the meantime, nothing would ever release the record, and it would block its key.
 
-use crate::{
-    DeadLetter,
-    hold::{self, FOLLOWERS},
-};
-use db::{Arg, Error, Tx};
+use crate::{DeadLetter, hold::FOLLOWERS, repository};
+use db::{Error, Tx};
 use ledger::Entry;
 
 fn followers(dead_letters: &[DeadLetter]) -> impl Iterator<Item = &DeadLetter> {
@@ -30,8 +27,8 @@ pub async fn lock_if_followers(tx: &mut Tx, dead_letters: &[DeadLetter]) -> Resu
 /// `dead_letters` must have the same stage and receiver.
 pub async fn release_orphans(tx: &mut Tx, dead_letters: &[DeadLetter]) -> Result<Vec<Entry>, Error> {
     let Some(DeadLetter { stage, subscription, .. }) = followers(dead_letters).next() else { return Ok(Vec::new()) };
-    let stored = Arg::rows(followers(dead_letters).map(|dead_letter| (&dead_letter.partition_key, &dead_letter.id)));
-    let held = hold::held_by_others(tx, stage, subscription, stored).await?;
+    let stored: Vec<&DeadLetter> = followers(dead_letters).collect();
+    let held = repository::held_by_others(tx, stage, subscription, &stored).await?;
     let free: Vec<&str> = followers(dead_letters)
         .map(|dead_letter| dead_letter.partition_key.as_str())
         .filter(|key| !held.contains(*key))

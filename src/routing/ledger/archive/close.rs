@@ -11,9 +11,13 @@ use super::{
     widened,
 };
 use crate::{
-    chain::{GENESIS, sign},
     pack_index::PackIndex,
-    page::{self, at, first_since},
+    page::{self, first_since},
+    repository::{
+        archive::{ArchiveEnd, archive_end, insert_part},
+        books, chains,
+    },
+    signature::sign,
     walk::{ChainChecker, SignedPositions, TrustAnchors},
 };
 use crypto::sha::sha256;
@@ -28,10 +32,6 @@ const MONTH: i64 = 30 * clock::DAY_MS;
 /// The file extension of a part.
 const EXTENSION: &str = ".ndjson.zst";
 
-/// Selects the router and delivery chains, which hold nearly all rows. Chains of user decisions and views stay in the
-/// database.
-const CHAINS: &str = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%' ORDER BY chain";
-
 /// Archives the rows written before `before` and returns their number. Stops at the first day that has an undelivered record,
 /// which may have to be sent again.
 ///
@@ -45,10 +45,9 @@ pub async fn close(store: &Store, keys: &Keys, before: i64, cancel: &Cancellatio
         before = held_since(&day);
     }
     let trusted = TrustAnchors::of(store, keys.signers()).await?;
-    for row in store.read(CHAINS, &[]).await? {
-        let chain = row.text(0);
+    for chain in chains::archivable_chains(store).await? {
         while !cancel.is_cancelled() {
-            let end = end(store, &chain).await?;
+            let end = archive_end(store, &chain).await?;
             delete_archived(store, &chain, end.last, cancel).await?;
             let Some(last) = last_of_next(store, &chain, end.last, before).await? else { break };
             match next(store, &keys.ledger, &trusted, &chain, &end, last).await? {
@@ -66,8 +65,7 @@ pub async fn close(store: &Store, keys: &Keys, before: i64, cancel: &Cancellatio
 /// The database failed.
 pub async fn count_older(store: &Store, before: i64) -> Result<i64, Error> {
     let mut rows = 0;
-    for row in store.read(CHAINS, &[]).await? {
-        let chain = row.text(0);
+    for chain in chains::archivable_chains(store).await? {
         rows += first_since(store, &chain, before).await? - first_since(store, &chain, i64::MIN).await?;
     }
     Ok(rows)
@@ -78,12 +76,7 @@ pub async fn count_older(store: &Store, before: i64) -> Result<i64, Error> {
 /// # Errors
 /// The database failed.
 pub async fn held_back(store: &Store, before: i64) -> Result<Option<String>, Error> {
-    // A record parked for one receiver may still be in flight to another.
-    let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what = 'open' GROUP BY bookdate HAVING SUM(records) > 0 \
-               UNION ALL SELECT bookdate FROM arrival WHERE parked > 0 AND open > parked \
-               AND occurrence IN (SELECT occurrence FROM dead WHERE state IN ('parked', 'replaying', 'underway'))) AS days";
-    let rows = store.read_if_exists("tally", sql, &[]).await?;
-    Ok(rows.first().and_then(|row| row.optional_text(0)).filter(|day| held_since(day) < before))
+    Ok(books::first_open_day(store).await?.filter(|day| held_since(day) < before))
 }
 
 /// Returns the start of a reconciliation day. A direct publisher may send an invalid date, such as with day and month
@@ -93,40 +86,21 @@ fn held_since(day: &str) -> i64 {
     clock::beginning_of(day).or_else(new_year).unwrap_or(0)
 }
 
-/// The sequence number and hash of the last archived row of a chain.
-struct ArchiveEnd {
-    last: i64,
-    hash: String,
-}
-
-async fn end(store: &Store, chain: &str) -> Result<ArchiveEnd, Error> {
-    let sql = "SELECT last, hash FROM ledger_part WHERE chain = $1 ORDER BY first DESC LIMIT 1";
-    let rows = store.read(sql, &[chain.into()]).await?;
-    Ok(rows.first().map_or_else(
-        || ArchiveEnd { last: 0, hash: GENESIS.to_owned() },
-        |row| ArchiveEnd { last: row.int(0), hash: row.text(1) },
-    ))
-}
-
 /// Returns the last row of the next part, which never splits a pack, or `None` if there are too few rows yet.
 async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Result<Option<i64>, Error> {
-    let is_full = at(store, chain, end + MAX_PART_ROWS).await?.is_some_and(|at| at < before);
+    let is_full = chains::write_time(store, chain, end + MAX_PART_ROWS).await?.is_some_and(|at| at < before);
     if !is_full && !has_older(store, chain, end, before - MONTH).await? {
         return Ok(None);
     }
-    let sql = "SELECT MAX(seq) FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4";
-    let rows = store.read(sql, &[chain.into(), end.into(), (end + MAX_PART_ROWS).into(), before.into()]).await?;
+    let last = chains::last_seq_before(store, chain, end, end + MAX_PART_ROWS, before).await?;
     // If the rows are all missing, writing the part reports it.
-    Ok(rows.first().map(|row| row.int(0).max(end + 1)))
+    Ok(last.map(|last| last.max(end + 1)))
 }
 
 /// Returns whether the next part has a row older than `moment`. The first row decides, unless its timestamp is in the future.
 async fn has_older(store: &Store, chain: &str, end: i64, moment: i64) -> Result<bool, Error> {
-    match at(store, chain, end + 1).await? {
-        Some(first) if first > clock::millis() => {
-            let sql = "SELECT seq FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4 LIMIT 1";
-            Ok(!store.read(sql, &[chain.into(), end.into(), (end + MAX_PART_ROWS).into(), moment.into()]).await?.is_empty())
-        }
+    match chains::write_time(store, chain, end + 1).await? {
+        Some(first) if first > clock::millis() => chains::has_row_before(store, chain, end, end + MAX_PART_ROWS, moment).await,
         first => Ok(first.is_some_and(|first| first < moment)),
     }
 }
@@ -178,13 +152,15 @@ async fn next(
     };
     put(store, &mut part, bytes).await?;
     index.write(store, &part).await?;
-    register_part(store, &part).await?;
+    if !insert_part(store, &part).await? {
+        return Err(concurrent_archive_error(chain));
+    }
     Ok(Some(part.rows()))
 }
 
 /// Logs a broken chain, unless the rows are missing because another process has just archived them.
 async fn broken(store: &Store, chain: &str, expected: &ArchiveEnd) -> Result<Option<i64>, Error> {
-    if end(store, chain).await?.last > expected.last {
+    if archive_end(store, chain).await?.last > expected.last {
         return Err(concurrent_archive_error(chain));
     }
     tracing::error!(place = chain, "a ledger chain is broken and is not archived: see `civilhub ledger verify`");
@@ -219,37 +195,15 @@ async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error
     if files.get(&part.file).await.map_err(to_error)? == bytes { Ok(()) } else { Err(part.changed()) }
 }
 
-async fn register_part(store: &Store, part: &Part) -> Result<(), Error> {
-    let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
-               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) ON CONFLICT DO NOTHING";
-    let args = [
-        part.chain.as_str().into(),
-        part.first.into(),
-        part.last.into(),
-        part.before.as_str().into(),
-        part.hash.as_str().into(),
-        part.since.into(),
-        part.until.into(),
-        part.file.as_str().into(),
-        part.bytes.into(),
-        part.digest.as_str().into(),
-        part.mark_rows.into(),
-    ];
-    if store.write(sql, &args).await? != 1 {
-        return Err(concurrent_archive_error(&part.chain));
-    }
-    Ok(())
-}
-
 /// Deletes archived rows from the database, a page at a time.
 async fn delete_archived(store: &Store, chain: &str, last: i64, cancel: &CancellationToken) -> Result<(), Error> {
     while last > 0 && !cancel.is_cancelled() {
-        let mut rows = page::rows(store, chain, 0, page::LINES).await?;
+        let mut rows = chains::rows_after(store, chain, 0, page::LINES).await?;
         rows.retain(|row| row.seq <= last);
         let Some(to) = rows.last().map(|row| row.seq) else { break };
         let mut tx = store.draft();
         PackIndex::unpack(rows).1.remove(&mut tx, chain).await?;
-        tx.put("DELETE FROM ledger WHERE chain = $1 AND seq <= $2", [chain.into(), to.into()]).await?;
+        chains::delete_rows_through(&mut tx, chain, to).await?;
         tx.commit().await?;
     }
     Ok(())
@@ -278,12 +232,12 @@ mod tests {
     async fn rows_archived_by_another_process_are_not_a_broken_chain() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        let (key, archive_end) = (SigningKey::from_bytes(&[7; 32]), end(&store, "router.0").await.unwrap());
+        let (key, start) = (SigningKey::from_bytes(&[7; 32]), archive_end(&store, "router.0").await.unwrap());
         let trusted = TrustAnchors::of(&store, vec![key.verifying_key()]).await.unwrap();
-        assert_eq!(next(&store, &key, &trusted, "router.0", &archive_end, 9).await.unwrap(), None);
+        assert_eq!(next(&store, &key, &trusted, "router.0", &start, 9).await.unwrap(), None);
         let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
                    VALUES ('router.0', 1, 9, '', '', 0, 0, '', 0, '', 0)";
         store.write(sql, &[]).await.unwrap();
-        std::assert_matches!(next(&store, &key, &trusted, "router.0", &archive_end, 9).await, Err(Error::Conflict(_)));
+        std::assert_matches!(next(&store, &key, &trusted, "router.0", &start, 9).await, Err(Error::Conflict(_)));
     }
 }

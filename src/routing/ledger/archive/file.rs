@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use zstd::stream::{Decoder, Encoder};
 
-use super::super::line::LedgerRow;
+use crate::row::LedgerRow;
 
 const LEVEL: i32 = 6;
 
@@ -62,6 +62,16 @@ impl From<ArchiveLine<'_>> for LedgerRow {
             body: line.body.get().to_owned(),
             hash: line.hash.into_owned(),
         }
+    }
+}
+
+impl LedgerRow {
+    /// Serializes the row as the JSON line used by `civilhub ledger export` and archive files.
+    ///
+    /// # Errors
+    /// The body is not valid JSON.
+    pub fn text(&self) -> io::Result<String> {
+        text(self, None)
     }
 }
 

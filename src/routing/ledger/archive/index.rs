@@ -8,10 +8,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{COLUMNS, Part, query_parts};
-use crate::{damage, line::LedgerRow};
+use super::Part;
+use crate::{
+    repository::archive::{self, EventKey},
+    row::LedgerRow,
+};
 use crypto::sha::sha256;
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 
 /// The length of the id prefix that neighbours share (`model/event/id_prefix.rs`).
 const SHELF: usize = 8;
@@ -64,62 +67,43 @@ impl PartIndex {
 
     /// Writes the index rows of a part. If the process dies before the part is registered, they are harmless.
     pub(super) async fn write(&self, store: &Store, part: &Part) -> Result<(), Error> {
-        let sql = "INSERT INTO ledger_shelf (shelf, chain, first) SELECT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} \
-                   WHERE true ON CONFLICT DO NOTHING";
         let shelves: Vec<&String> = self.shelves.iter().chain(&self.days).collect();
         for page in shelves.chunks(PAGE) {
-            store.write(sql, &[Arg::rows(page), part.chain.as_str().into(), part.first.into()]).await?;
+            archive::insert_shelves(store, part, page).await?;
         }
-        let sql = "INSERT INTO ledger_mark (chain, last, place, marks) SELECT $2, CAST($3 AS BIGINT), CAST(value ->> 0 AS BIGINT), \
-                   value ->> 1 FROM {rows} WHERE true ON CONFLICT (chain, last, place) DO UPDATE SET marks = excluded.marks";
-        store.write(sql, &[Arg::rows(self.rows(part)), part.chain.as_str().into(), part.last.into()]).await.map(drop)
+        archive::upsert_marks(store, part, &self.rows(part)).await
     }
 
     /// Returns whether the database contains this complete index for the part.
     pub async fn is_stored(&self, store: &Store, part: &Part) -> Result<bool, Error> {
-        let has_shelves = is_on(store, part, Arg::rows(&self.shelves)).await?;
-        let lacks_days = is_dated(store, part).await? && !is_on(store, part, Arg::rows(&self.days)).await?;
-        let sql = "SELECT place, marks FROM ledger_mark WHERE chain = $1 AND last = $2";
-        let stored = damage::read(store, "nt", sql, &[part.chain.as_str().into(), part.last.into()]).await?;
-        let stored: BTreeSet<(i64, String)> =
-            stored.iter().filter(|row| row.is_intact).map(|row| (row.int(0), row.text(1))).collect();
+        let has_shelves = archive::has_shelves(store, part, &self.shelves).await?;
+        let lacks_days = is_dated(store, part).await? && !archive::has_shelves(store, part, &self.days).await?;
+        let stored = archive::marks(store, part).await?;
         Ok(has_shelves && !lacks_days && self.rows(part).iter().all(|row| stored.contains(row)))
     }
 }
 
-/// Returns whether a part is indexed under all of these shelves.
-async fn is_on(store: &Store, part: &Part, shelves: Arg) -> Result<bool, Error> {
-    let sql = "SELECT 1 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM ledger_shelf s \
-               WHERE s.shelf = value ->> 0 AND s.chain = $2 AND s.first = $3) LIMIT 1";
-    Ok(store.read(sql, &[shelves, part.chain.as_str().into(), part.first.into()]).await?.is_empty())
-}
-
 async fn is_dated(store: &Store, part: &Part) -> Result<bool, Error> {
-    is_on(store, part, Arg::rows([DATED.to_owned()])).await
+    archive::has_shelves(store, part, &[DATED.to_owned()].into()).await
 }
 
 /// Returns whether a part is known to have no row for a reconciliation day.
 pub(crate) async fn lacks_day(store: &Store, part: &Part, day: &str) -> Result<bool, Error> {
-    Ok(is_dated(store, part).await? && !is_on(store, part, Arg::rows([shelf_of(day)])).await?)
+    Ok(is_dated(store, part).await? && !archive::has_shelves(store, part, &[shelf_of(day)].into()).await?)
 }
 
 /// Returns the parts that may mention an id of any kind, oldest first.
 pub(super) async fn parts_by_prefix(store: &Store, id: &str) -> Result<Vec<Part>, Error> {
-    let sql = format!(
-        "SELECT {COLUMNS} FROM ledger_shelf s CROSS JOIN ledger_part p WHERE s.shelf = $1 AND p.chain = s.chain AND p.first = s.first \
-         ORDER BY p.since, p.chain"
-    );
-    query_parts(store, &sql, &[id.get(..SHELF).unwrap_or_default().into()]).await
+    archive::parts_on_shelf(store, id.get(..SHELF).unwrap_or_default()).await
 }
 
 /// Returns the parts that mention these events, with few false positives, oldest first.
 pub(super) async fn parts_for_events(store: &Store, events: impl Iterator<Item = &str>) -> Result<Vec<Part>, Error> {
-    let keys = Arg::rows(events.filter_map(|event| Some((event.get(..SHELF)?, mark(event)))));
-    let sql = format!(
-        "SELECT DISTINCT {COLUMNS} FROM {{rows}} CROSS JOIN ledger_shelf s CROSS JOIN ledger_part p \
-         WHERE s.shelf = value ->> 0 AND p.chain = s.chain AND p.first = s.first AND (p.mark_rows = 0 OR EXISTS (SELECT 1 FROM ledger_mark m \
-         WHERE m.chain = p.chain AND m.last = p.last AND m.place = CAST(value ->> 1 AS BIGINT) % NULLIF(p.mark_rows, 0) \
-         AND m.marks LIKE '%' || (value ->> 2) || '%')) ORDER BY p.since, p.chain"
-    );
-    query_parts(store, &sql, &[keys]).await
+    let keys: Vec<EventKey<'_>> = events
+        .filter_map(|event| {
+            let (number, mark) = mark(event);
+            Some(EventKey { shelf: event.get(..SHELF)?, number, mark })
+        })
+        .collect();
+    archive::parts_with_marks(store, &keys).await
 }

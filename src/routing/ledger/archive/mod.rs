@@ -11,17 +11,13 @@ pub mod purge;
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use db::ArchiveStorage;
-use serde::Serialize;
+use db::{Error, Store};
 
+pub use crate::repository::archive::{Part, parts_with_errors};
 pub use folder::{Folder, Share};
 
-use super::{
-    damage::{self, CheckedRow},
-    line::LedgerRow,
-};
+use crate::row::LedgerRow;
 use crypto::sha::sha256;
-use db::{Arg, Error, Store};
 use errors::{Code, Fault};
 
 /// A part of the archive is not there, or cannot be read.
@@ -30,54 +26,12 @@ pub const ARCHIVE_UNAVAILABLE: Code = Code::new(8105);
 /// The marker file with which an operator declares a directory to be the archive.
 const MARKER_FILE: &str = ".civilhub";
 
-/// An archived range of one chain's rows, stored as one file.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-pub struct Part {
-    pub chain: String,
-    pub first: i64,
-    pub last: i64,
-    /// The hash that precedes the first row.
-    #[serde(skip)]
-    pub before: String,
-    /// The hash of the last row.
-    pub hash: String,
-    /// The earliest and the latest time of its rows, in milliseconds since 1970.
-    pub since: i64,
-    pub until: i64,
-    pub file: String,
-    pub bytes: i64,
-    /// The SHA-256 of the file, or empty if it was not recorded.
-    #[serde(skip)]
-    pub digest: String,
-    /// The number of mark rows in the [`index`], or 0 if none were written.
-    #[serde(skip)]
-    pub mark_rows: i64,
-}
-
 /// Extends a time range to include `at`. Rows are not ordered by time, because a clock may have been wrong.
 pub(super) fn widened(times: Option<(i64, i64)>, at: i64) -> (i64, i64) {
     times.map_or((at, at), |(since, until)| (since.min(at), until.max(at)))
 }
 
-const COLUMNS: &str = "p.chain, p.first, p.last, p.before, p.hash, p.since, p.until, p.file, p.bytes, p.digest, p.mark_rows";
-
 impl Part {
-    fn of(row: &CheckedRow) -> Self {
-        Self {
-            chain: row.text(0),
-            first: row.int(1),
-            last: row.int(2),
-            before: row.text(3),
-            hash: row.text(4),
-            since: row.int(5),
-            until: row.int(6),
-            file: row.text(7),
-            bytes: row.int(8),
-            digest: row.text(9),
-            mark_rows: row.int(10),
-        }
-    }
-
     pub fn rows(&self) -> i64 {
         self.last - self.first + 1
     }
@@ -161,11 +115,6 @@ pub fn storage_error(file: &str, error: &std::io::Error) -> Error {
     Error::Incompatible(Box::new(fault))
 }
 
-/// Serializes a ledger row as a line of an archive file.
-pub(super) fn text(line: &LedgerRow) -> std::io::Result<String> {
-    file::text(line, None)
-}
-
 /// Lists all parts, ordered by chain and first row.
 ///
 /// # Errors
@@ -173,16 +122,6 @@ pub(super) fn text(line: &LedgerRow) -> std::io::Result<String> {
 pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
     let (parts, faults) = parts_with_errors(store).await?;
     faults.into_iter().next().map_or(Ok(parts), |fault| Err(Error::Incompatible(Box::new(fault))))
-}
-
-/// Like [`parts`], but returns an error for each damaged row next to the intact parts.
-///
-/// # Errors
-/// The database failed.
-pub async fn parts_with_errors(store: &Store) -> Result<(Vec<Part>, Vec<Fault>), Error> {
-    let sql = format!("SELECT {COLUMNS} FROM ledger_part p ORDER BY p.chain, p.first");
-    let (intact, damaged): (Vec<_>, Vec<_>) = read_part_rows(store, &sql, &[]).await?.into_iter().partition(|row| row.is_intact);
-    Ok((intact.iter().map(Part::of).collect(), damaged.iter().map(|row| row.fault("ledger_part")).collect()))
 }
 
 /// Checks that this process can access the archive, by reading its newest file. An unmounted share looks empty, and files
@@ -206,34 +145,6 @@ pub async fn check_reachable(store: &Store) -> Result<(), Error> {
         )));
     }
     Ok(())
-}
-
-/// Returns the first part of a chain with rows after `seq`. Skips parts with damaged metadata, which [`parts_with_errors`] reports.
-pub(super) async fn part_after(store: &Store, chain: &str, seq: i64) -> Result<Option<Part>, Error> {
-    let sql = format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.last > $2 ORDER BY p.first");
-    let args = [chain.into(), seq.into()];
-    // This runs once per part of a chain, so read further rows only after a damaged one.
-    let mut rows = read_part_rows(store, &format!("{sql} LIMIT 1"), &args).await?;
-    if rows.iter().any(|row| !row.is_intact) {
-        rows = read_part_rows(store, &sql, &args).await?;
-    }
-    Ok(rows.iter().find(|row| row.is_intact).map(Part::of))
-}
-
-/// Returns the parts of a chain that have rows in the time range `[from, to)`.
-pub(super) async fn during(store: &Store, chain: &str, from: i64, to: i64) -> Result<Vec<Part>, Error> {
-    let sql =
-        format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.until >= $2 AND p.since < $3 ORDER BY p.first");
-    query_parts(store, &sql, &[chain.into(), from.into(), to.into()]).await
-}
-
-async fn query_parts(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>, Error> {
-    Ok(damage::require_intact("ledger_part", read_part_rows(store, sql, args).await?)?.iter().map(Part::of).collect())
-}
-
-/// Runs a query that selects [`COLUMNS`], tolerating damaged rows.
-async fn read_part_rows(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<CheckedRow>, Error> {
-    damage::read_if_exists(store, "ledger_part", "tnnttnntntn", sql, args).await
 }
 
 /// Returns the archived rows of these events.

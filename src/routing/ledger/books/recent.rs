@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use super::{BalanceRow, BalanceRows, books, close::GRACE, closed, counts};
+use super::{BalanceRow, BalanceRows, books, close::GRACE, closed, load_counts};
 use db::{Error, Store};
 use model::clock;
 
@@ -30,7 +30,7 @@ struct CachedDays {
 impl RecentBooks {
     /// Reconciles all days as if no records were waiting for a router, and refreshes the cache.
     pub async fn all(&self, store: &Store) -> Result<Vec<BalanceRow>, Error> {
-        let lines = counts::since(store, "").await?;
+        let lines = load_counts(store, "").await?;
         let relevant = relevant_rows(&lines);
         let all = closed(lines, 0);
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = CachedDays::of(relevant, &all);
@@ -70,7 +70,7 @@ impl CachedDays {
     }
 
     async fn and_since(mut self, store: &Store, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
-        self.lines.extend(counts::since(store, &self.until).await?);
+        self.lines.extend(load_counts(store, &self.until).await?);
         Ok(closed(self.lines, waiting))
     }
 }

@@ -3,11 +3,12 @@
 
 use super::BatchState;
 use crate::Item;
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 use model::{
     clock,
     event::{Event, Quality, event::QualityLevel},
 };
+use versions::repository::objects;
 
 /// The quality remark for a response that is dated before its payroll line.
 const ANSWERED_EARLY: &str = "dated-before-sending";
@@ -21,10 +22,7 @@ impl BatchState {
         });
         let early: Vec<_> = early.collect();
         if !early.is_empty() {
-            let sql = "SELECT object_id, MAX(sequence) FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 \
-                       AND sequence < CAST(value ->> 1 AS BIGINT) GROUP BY object_id";
-            self.previous_sequences
-                .extend(store.read(sql, &[Arg::rows(early)]).await?.iter().map(|row| (row.text(0), row.int(1))));
+            self.previous_sequences.extend(objects::previous_sequences(store, &early).await?);
         }
         Ok(())
     }

@@ -17,35 +17,13 @@ use std::{
 
 use serde_json::Value;
 
+pub use crate::repository::facts::{Fact, lock_for_persons, lock_objects, mark_due};
 pub use field::{FIELDS, fields_of};
 
-use db::{Arg, Backend, Error, Rows, Tx};
+use crate::repository::facts as repository;
+use db::{Error, Tx};
 use model::{china::keyed_hash::KeyedHash, clock, event::Event};
 use settings::keys::Keys;
-
-/// The rule-relevant fields and links of one source object, before they are stored.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Fact {
-    pub object_id: String,
-    pub dataset: String,
-    pub system: String,
-    pub subject: String,
-    pub division: String,
-    pub event_id: String,
-    pub sequence: i64,
-    pub deleted: bool,
-    /// The record's day, for a delete or a dataset with a [past]. Otherwise empty.
-    pub day: String,
-    /// The fields that are kept, as JSON.
-    pub body: Vec<u8>,
-    /// The links to other facts, as kind and value.
-    pub links: Vec<(&'static str, String)>,
-    /// For an account number with hyphens: its hashes with and without them.
-    pub spelling: Option<(String, String)>,
-    /// Whether the object had no earlier version when it was looked up, and so no row or links. If it has one by now, the
-    /// transaction fails with [`Error::Conflict`].
-    pub is_first: bool,
-}
 
 impl Fact {
     /// Extracts the fact from an event. Returns `None` for datasets that no rule uses.
@@ -117,58 +95,6 @@ fn links<'a>(
     links
 }
 
-const ADD_SPELLINGS: &str =
-    "INSERT INTO fact_account (written, bare) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-const ADD: &str = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
-     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
-     value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0 FROM {rows} WHERE true";
-const OR_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, \
-     body = excluded.body, division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0";
-const ADD_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 \
-     FROM {rows} WHERE value ->> 1 <> ''";
-const OR_UPDATE_LINKS: &str = "ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
-/// Inserts, as gone, the links of a version that was superseded within its batch. An account that an allowance had for some
-/// months did receive payments.
-const ADD_SUPERSEDED_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 1 \
-     FROM {rows} WHERE value ->> 1 <> '' ON CONFLICT DO NOTHING";
-/// Marks links that an object no longer has as gone. They are kept, because a person it once named is still affected.
-const MARK_LINKS_GONE: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
-     AND object_id || '/' || kind || '/' || value NOT IN \
-     (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
-
-/// Selects the facts linked to the given persons, under any of their keys.
-const LINKED_TO_PERSONS: &str = "SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
-     UNION SELECT r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) n \
-     CROSS JOIN fact_link l WHERE l.kind = 'person' AND l.value = n.k";
-
-/// On PostgreSQL, all transactions lock facts in the byte order of their ids, to avoid deadlocks.
-const LOCK_IN_ORDER: &str = r#"ORDER BY object_id COLLATE "C" FOR NO KEY UPDATE"#;
-
-/// Locks the facts whose ids are in the first column, before statements that would lock them in another order. Does nothing
-/// on SQLite.
-///
-/// # Errors
-/// The database failed.
-pub async fn lock_objects(tx: &mut Tx, objects: Rows) -> Result<(), Error> {
-    if objects.is_empty() || tx.backend() != Backend::Postgres {
-        return Ok(());
-    }
-    tx.put(format!("SELECT 1 FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {{rows}}) {LOCK_IN_ORDER}"), [objects.into()])
-        .await
-}
-
-/// Locks all facts linked to these persons. A caller that changes them in several steps must lock all of them first, or the
-/// overall lock order is lost.
-///
-/// # Errors
-/// The database failed.
-pub async fn lock_for_persons(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
-    if persons.is_empty() || tx.backend() != Backend::Postgres {
-        return Ok(());
-    }
-    tx.put(format!("SELECT 1 FROM fact WHERE object_id IN ({LINKED_TO_PERSONS}) {LOCK_IN_ORDER}"), [persons.into()]).await
-}
-
 /// Stores the facts of a batch. The last version of each object wins. A delete keeps the preceding version's data, and the
 /// first of consecutive deletes sets the day.
 ///
@@ -200,10 +126,9 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
     // Insert in sorted order before locking any fact, because another router may insert the same values.
     let spellings: BTreeSet<&(String, String)> = upserts.values().copied().filter_map(|fact| fact.spelling.as_ref()).collect();
     if !spellings.is_empty() {
-        tx.put(ADD_SPELLINGS, [Arg::rows(spellings)]).await?;
+        repository::add_spellings(tx, spellings).await?;
     }
     let at = clock::millis();
-    let deletes: Rows = deletes.into_iter().collect();
     if !deletes.is_empty() {
         // Lock first, because two separately ordered statements have no common lock order.
         lock_objects(tx, last.values().filter(|fact| fact.deleted || !fact.is_first).map(|fact| &fact.object_id).collect())
@@ -211,50 +136,19 @@ pub async fn store(tx: &mut Tx, keys: &Keys, facts: &[impl Borrow<Fact> + Sync])
     }
     let (first, later): (Vec<&Fact>, Vec<&Fact>) = upserts.into_values().partition(|fact| fact.is_first);
     if !first.is_empty() {
-        tx.put(ADD, [fact_rows(keys, &first), at.into()]).await?;
-        tx.put(ADD_LINKS, [link_rows(&first)]).await?;
+        repository::insert_facts(tx, keys, &first, at).await?;
     }
     if !later.is_empty() {
-        tx.put(format!("{ADD} {OR_UPDATE}"), [fact_rows(keys, &later), at.into()]).await?;
-        tx.put(MARK_LINKS_GONE, [link_rows(&later)]).await?;
-        tx.put(format!("{ADD_LINKS} {OR_UPDATE_LINKS}"), [link_rows(&later)]).await?;
+        repository::upsert_facts(tx, keys, &later, at).await?;
     }
     if !superseded.is_empty() {
-        tx.put(ADD_SUPERSEDED_LINKS, [link_rows(&superseded)]).await?;
+        repository::add_superseded_links(tx, &superseded).await?;
     }
     if !deletes.is_empty() {
         // A deleted fact keeps its links: an account that received payments still belongs to the deceased.
-        let sql = "UPDATE fact SET deleted = 1, due = $2, deleted_on = CASE WHEN deleted = 0 THEN value ->> 1 ELSE deleted_on END \
-                   FROM {rows} WHERE fact.object_id = value ->> 0";
-        tx.put(sql, [deletes.into(), at.into()]).await?;
+        repository::mark_deleted(tx, &deletes, at).await?;
     }
     Ok(())
-}
-
-/// Marks all facts linked to these persons, under any of their keys, for re-evaluation by the rules.
-///
-/// # Errors
-/// The database failed.
-pub async fn mark_due(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
-    let objects = match tx.backend() {
-        Backend::Sqlite => LINKED_TO_PERSONS.to_owned(),
-        Backend::Postgres => format!("SELECT object_id FROM fact WHERE object_id IN ({LINKED_TO_PERSONS}) {LOCK_IN_ORDER}"),
-    };
-    let sql = format!("UPDATE fact SET due = $2 WHERE object_id IN ({objects})");
-    if persons.is_empty() { Ok(()) } else { tx.put(sql, [persons.into(), clock::millis().into()]).await }
-}
-
-fn fact_rows(keys: &Keys, facts: &[&Fact]) -> Arg {
-    Arg::rows(facts.iter().map(|fact| {
-        let about = (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id);
-        (about, fact.sequence, keys.seal(&fact.body))
-    }))
-}
-
-/// Builds `(object, kind, value)` rows. An object without links gets an empty row, so that its old links are marked as gone.
-fn link_rows(facts: &[&Fact]) -> Arg {
-    let links = facts.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| (&fact.object_id, *kind, value.as_str())));
-    Arg::rows(links.chain(facts.iter().filter(|fact| fact.links.is_empty()).map(|fact| (&fact.object_id, "", ""))))
 }
 
 #[cfg(test)]

@@ -15,16 +15,11 @@ use std::{
 use serde_json::Value;
 
 use super::Fact;
+use crate::repository::facts::{current_links, stored_versions};
 pub use carry_over::{ContractTerm, earlier_cases, former_accounts, terms, without_history};
-use db::{Arg, Error, Tx, sealed};
+use db::{Error, Tx, sealed};
 use model::clock;
 use settings::keys::Keys;
-
-const SELECT_VERSIONS: &str =
-    "SELECT object_id, body, division, at, deleted FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-/// Selects the current links of objects, resolving persons to their current keys.
-const LINKS: &str = "SELECT l.object_id, l.kind, COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g \
-     CROSS JOIN fact_link l LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.gone = 0";
 
 /// The kinds of links that matter here.
 const PERSON: &str = "person";
@@ -77,17 +72,16 @@ async fn stored<'a>(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMa
     if objects.is_empty() {
         return Ok(versions);
     }
-    let objects = [Arg::rows(objects)];
-    for row in tx.read(SELECT_VERSIONS, &objects).await? {
-        let body = sealed::open(keys, row.str(1)).unwrap_or_default().into();
-        let (stored_on, is_deleted) = (Some(clock::day_of(row.int(3))), row.int(4) != 0);
-        let version = FactVersion { body, division: row.text(2).into(), stored_on, is_deleted, ..FactVersion::default() };
-        versions.insert(row.text(0), version);
+    for stored in stored_versions(tx, &objects).await? {
+        let body = sealed::open(keys, &stored.body).unwrap_or_default().into();
+        let (stored_on, is_deleted) = (Some(clock::day_of(stored.at)), stored.is_deleted);
+        let version = FactVersion { body, division: stored.division.into(), stored_on, is_deleted, ..FactVersion::default() };
+        versions.insert(stored.object_id, version);
     }
-    for row in tx.read(LINKS, &objects).await? {
-        let kind = [PERSON, ACCOUNT].into_iter().find(|kind| *kind == row.str(1));
-        if let Some((version, kind)) = versions.get_mut(row.str(0)).zip(kind) {
-            version.links.to_mut().push((kind, row.text(2)));
+    for link in current_links(tx, &objects).await? {
+        let kind = [PERSON, ACCOUNT].into_iter().find(|kind| *kind == link.kind);
+        if let Some((version, kind)) = versions.get_mut(&link.object_id).zip(kind) {
+            version.links.to_mut().push((kind, link.value));
         }
     }
     Ok(versions)

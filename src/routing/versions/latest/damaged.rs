@@ -8,25 +8,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::{Value, json};
-
-use super::lock_packs;
+use crate::repository::objects;
 use db::{Error, Store};
 
 /// The number of `fence` rows read per statement, to stay within the statement timeout.
 const PAGE: i64 = 10_000;
 /// The time budget of one call.
 const TIME_BUDGET: Duration = Duration::from_secs(3);
-/// The SQL condition for a `fence` row whose latest version is known only by its hash or is in a damaged pack.
-pub const WITHOUT_BODY: &str = "(pack = 0 OR pack IN (SELECT pack FROM latest WHERE records = 0))";
-
-/// Marks a pack as damaged, keeping its body.
-///
-/// # Errors
-/// The database failed.
-pub async fn mark_damaged(store: &Store, pack: i64) -> Result<(), Error> {
-    store.write("UPDATE latest SET records = 0 WHERE pack = $1", &[pack.into()]).await.map(drop)
-}
 
 /// A resumable scan of `fence` for damaged packs that no longer hold any latest version. It needs no lock, because nothing is
 /// ever added to an old pack.
@@ -48,8 +36,7 @@ impl DamagedPackSweep {
     /// The database failed. The next call resumes at the same position.
     pub async fn remove(&mut self, store: &Store) -> Result<bool, Error> {
         if self.after.is_empty() {
-            self.packs =
-                store.read("SELECT pack FROM latest WHERE records = 0", &[]).await?.iter().map(|row| row.int(0)).collect();
+            self.packs = objects::damaged_packs(store).await?;
         }
         let began = Instant::now();
         while !self.packs.is_empty() && self.scan_page(store, PAGE).await? {
@@ -58,12 +45,9 @@ impl DamagedPackSweep {
             }
         }
         if !self.packs.is_empty() {
-            let rows: Value = self.packs.iter().map(|pack| json!([pack])).collect();
             let mut tx = store.begin().await?;
-            lock_packs(&mut tx).await?;
-            let sql = "DELETE FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) \
-                       AND NOT EXISTS (SELECT 1 FROM backfill WHERE state = 'open' AND last > 0)";
-            tx.execute(sql, &[(&rows).into()]).await?;
+            objects::lock_packs(&mut tx).await?;
+            objects::delete_packs_unless_backfilling(&mut tx, &self.packs).await?;
             tx.commit().await?;
         }
         *self = Self::default();
@@ -72,12 +56,11 @@ impl DamagedPackSweep {
 
     /// Scans the next page of objects. Returns false at the end.
     async fn scan_page(&mut self, store: &Store, limit: i64) -> Result<bool, Error> {
-        let sql = "SELECT object_id, pack FROM fence WHERE object_id > $1 ORDER BY object_id LIMIT $2";
-        let page = store.read(sql, &[self.after.as_str().into(), limit.into()]).await?;
-        let Some(last) = page.last() else { return Ok(false) };
-        self.after = last.text(0);
-        for row in &page {
-            self.packs.remove(&row.int(1));
+        let page = objects::packs_of_objects_after(store, &self.after, limit).await?;
+        let Some((last, _)) = page.last() else { return Ok(false) };
+        self.after.clone_from(last);
+        for (_, pack) in &page {
+            self.packs.remove(pack);
         }
         Ok(true)
     }

@@ -4,8 +4,9 @@
 //! positions. The deduplication table `fence`, which is updated anyway, points to each object's latest version. Superseded
 //! versions stay until their pack is compacted ([`CompactionRound`]), for a month at most.
 
+use crate::repository::objects::{self, StoredPack};
 use db::{
-    Arg, Error, Tx,
+    Error, Tx,
     pack::{Pack, pack_chunks},
     process::{self, Process},
 };
@@ -16,9 +17,12 @@ mod compact;
 mod damaged;
 mod read;
 
-pub use compact::{CompactionRound, lock_packs};
-pub use damaged::{DamagedPackSweep, WITHOUT_BODY, mark_damaged};
-pub use read::{Slots, count_hash_only, kept, last, next, of, quiet_for, readable};
+pub use crate::repository::objects::{
+    PackLocation, WITHOUT_BODY, count_hash_only, kept, last_pack as last, lock_packs, mark_damaged,
+};
+pub use compact::CompactionRound;
+pub use damaged::DamagedPackSweep;
+pub use read::{Slots, next, of, quiet_for, readable};
 
 /// The maximum number of records per pack. Reading one record decrypts its whole pack.
 const RECORDS_PER_PACK: usize = 256;
@@ -46,14 +50,6 @@ pub const REDELIVERY_MARKER: &str = " once more";
 /// Returns the content key stored in `fence` without the [`REDELIVERY_MARKER`] suffix.
 pub fn strip_redelivery_marker(in_fence: &str) -> &str {
     in_fence.strip_suffix(REDELIVERY_MARKER).unwrap_or(in_fence)
-}
-
-/// The location of a record's latest version: a pack and a slot in it.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PackLocation {
-    /// The pack number, or 0 if the version is not stored.
-    pub pack: i64,
-    pub slot: i64,
 }
 
 /// The location of a deleted record, or of one whose dataset is not stored here.
@@ -85,8 +81,8 @@ impl Packer {
         let mut locations = Vec::with_capacity(records.len());
         for chunk in pack_chunks(records, RECORDS_PER_PACK, |record| record.len()) {
             let pack = self.number();
-            let args = [pack.into(), number(chunk.len()).into(), encrypt_pack(keys, chunk)?.into()];
-            tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", args).await?;
+            let stored = StoredPack { number: pack, body: encrypt_pack(keys, chunk)? };
+            objects::insert_pack(tx, stored, number(chunk.len())).await?;
             locations.extend((0..chunk.len()).map(|slot| PackLocation { pack, slot: number(slot) }));
         }
         Ok(locations)
@@ -121,16 +117,6 @@ fn skip_damaged(processes: &[Process], keys: &Keys, pack: i64, error: Error) -> 
     Ok(())
 }
 
-/// Counts these objects' current versions as superseded, for compaction. The first column of `objects` is the object id.
-///
-/// # Errors
-/// The database failed.
-pub async fn mark_superseded(tx: &mut Tx, objects: Arg) -> Result<(), Error> {
-    let sql = "INSERT INTO latest_past (pack, records) SELECT fence.pack, COUNT(*) FROM {rows} JOIN fence ON fence.object_id = value ->> 0 \
-               WHERE fence.pack > 0 GROUP BY fence.pack";
-    tx.put(sql, [objects]).await
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -158,7 +144,8 @@ mod tests {
             .zip(locations)
             .map(|(event, location)| json!([event.object_id(), location.pack, location.slot]))
             .collect();
-        mark_superseded(&mut tx, (&rows).into()).await.unwrap();
+        let ids: Vec<String> = events.iter().map(Event::object_id).collect();
+        objects::mark_superseded(&mut tx, &ids.iter().map(String::as_str).collect()).await.unwrap();
         let sql = "INSERT INTO fence (object_id, sequence, said, event_id, pack, slot) SELECT value ->> 0, 1, 'upsert:x', 'e', \
                    CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT) FROM {rows} WHERE true \
                    ON CONFLICT (object_id) DO UPDATE SET pack = excluded.pack, slot = excluded.slot";

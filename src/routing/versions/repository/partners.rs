@@ -1,8 +1,8 @@
-//! The table `subject_scheme`: whether each partner receives the source's keys or pseudonyms for a dataset.
-
-use model::agreements::subjects::{Scheme, Schemes};
+//! The table `subject_scheme`: whether each partner receives the source's keys or pseudonyms for a dataset. It also
+//! reads the stored copies of deliveries.
 
 use db::{Arg, Error, Row, Store, Tx};
+use model::agreements::subjects::{Scheme, Schemes};
 
 /// All stored schemes. A database that has not been migrated yet has none.
 ///
@@ -53,4 +53,47 @@ pub async fn start_move(tx: &mut Tx, partner: &str, dataset: &str, backfill: &st
 pub async fn finish_move(store: &Store, backfill: &str) -> Result<(), Error> {
     let sql = "UPDATE subject_scheme SET scheme = 'opaque', backfill = '' WHERE scheme = 'moving' AND backfill = $1";
     store.write(sql, &[backfill.into()]).await.map(drop)
+}
+
+/// The table in which deliveries are stored.
+#[derive(Debug, Clone, Copy)]
+pub enum DeliveryTable {
+    /// The mailbox, which keeps deliveries until the partner acknowledges them.
+    Mailbox,
+    /// The sent history, which keeps deliveries for some days.
+    Sent,
+}
+
+/// The stored copy of a delivery. Its values are borrowed from the result, because a body may be a whole pack.
+pub(crate) struct StoredCopy(Row);
+
+impl StoredCopy {
+    pub fn delivery_id(&self) -> &str {
+        self.0.str(0)
+    }
+
+    pub fn body(&self) -> &str {
+        self.0.str(1)
+    }
+
+    /// The write time, in Unix milliseconds.
+    pub fn at(&self) -> i64 {
+        self.0.int(2)
+    }
+}
+
+/// Returns the stored copies of these deliveries.
+pub(crate) async fn stored_copies(store: &Store, table: DeliveryTable, ids: &[&str]) -> Result<Vec<StoredCopy>, Error> {
+    let sql = match table {
+        DeliveryTable::Mailbox => {
+            "SELECT delivery_id, body, at FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) AND body <> ''"
+        }
+        DeliveryTable::Sent => {
+            "SELECT delivery_id, body, at FROM partner_sent WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})"
+        }
+    };
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    Ok(store.read(sql, &[Arg::rows(ids)]).await?.into_iter().map(StoredCopy).collect())
 }

@@ -5,7 +5,7 @@
 //!
 //! `kinds` has one character per column: `t` for text and `n` for a number.
 
-use super::verify::BROKEN;
+use crate::codes::BROKEN;
 use db::{Arg, Backend, Error, Row, Store};
 use errors::Fault;
 

@@ -1,0 +1,619 @@
+//! All SQL of this crate. It owns the tables `dead` and `dead_tally`.
+//!
+//! An adapter may give a whole county one key, so the queries by key read only the oldest or newest dead letter, for one key and
+//! state at a time in the order of the index `dead_key`. That plan is the cheapest whatever the table statistics say.
+
+use std::collections::BTreeSet;
+
+use rustc_hash::FxHashSet;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use db::{Arg, Error, Row, Store, Tx};
+use errors::Fault;
+use model::clock;
+
+/// Formats ids as the JSON parameter for a `{rows}` placeholder.
+pub fn json_ids<'a>(ids: impl Iterator<Item = &'a str>) -> String {
+    Value::Array(ids.map(|id| json!([id])).collect()).to_string()
+}
+
+/// A dead letter as shown in lists, without its body or personal data.
+#[derive(Debug, Clone, Serialize)]
+pub struct Summary {
+    pub id: String,
+    pub state: String,
+    pub stage: String,
+    pub subscription: String,
+    pub event_id: String,
+    pub system: String,
+    pub date: String,
+    pub dataset: String,
+    pub code: String,
+    pub faults: Value,
+    /// When it was dead-lettered, in Unix milliseconds.
+    #[serde(skip)]
+    pub at: i64,
+}
+
+/// The criteria for selecting dead letters.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct Filter {
+    pub id: Option<String>,
+    pub state: Option<String>,
+    pub system: Option<String>,
+    pub subscription: Option<String>,
+    pub code: Option<String>,
+    pub stage: Option<String>,
+    pub dataset: Option<String>,
+    /// A prefix of the division code.
+    pub division: Option<String>,
+    pub limit: i64,
+}
+
+impl Filter {
+    /// Returns the SQL condition over parameters `$1`..`$8`. An empty parameter matches everything.
+    pub fn condition(&self) -> String {
+        // Under an `OR`, a generic query plan cannot use the primary key, and all SQLite plans are generic.
+        let id = if self.id.as_deref().is_none_or(str::is_empty) { "$1 = ''" } else { "id = $1" };
+        format!(
+            "{id} AND ($2 = '' OR state = $2) AND ($3 = '' OR system = $3) AND ($4 = '' OR subscription = $4) \
+             AND ($5 = '' OR code = $5) AND ($6 = '' OR stage = $6) AND ($7 = '' OR dataset = $7) \
+             AND ($8 = '' OR substr(division, 1, length($8)) = $8)"
+        )
+    }
+
+    fn args(&self) -> Vec<Arg> {
+        [&self.id, &self.state, &self.system, &self.subscription, &self.code, &self.stage, &self.dataset, &self.division]
+            .iter()
+            .map(|part| part.as_deref().unwrap_or("").into())
+            .collect()
+    }
+}
+
+/// Lists the matching dead letters, oldest first.
+pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Summary>, Error> {
+    let sql = format!(
+        "SELECT id, state, stage, subscription, event_id, system, bookdate, dataset, code, faults, at FROM dead WHERE {} ORDER BY at, id LIMIT $9",
+        filter.condition()
+    );
+    let mut args = filter.args();
+    args.push(filter.limit.into());
+    Ok(store.read(&sql, &args).await?.iter().map(summary).collect())
+}
+
+/// A group of dead letters with the same state, origin and error code.
+#[derive(Debug, Clone, Serialize)]
+pub struct Group {
+    pub state: String,
+    pub system: String,
+    pub stage: String,
+    pub subscription: String,
+    pub dataset: String,
+    pub code: String,
+    pub letters: i64,
+    /// When the first was dead-lettered, in Unix milliseconds. `last` is the same for the newest.
+    pub first: i64,
+    pub last: i64,
+}
+
+/// Groups the open dead letters under a division prefix, largest group first. Uses an index-only scan.
+pub async fn groups(store: &Store, division: &str, limit: i64) -> Result<Vec<Group>, Error> {
+    let sql = "SELECT state, system, stage, subscription, dataset, code, COUNT(*), CAST(MIN(at) AS BIGINT), CAST(MAX(at) AS BIGINT) FROM dead \
+               WHERE state IN ('parked', 'rejected', 'replaying', 'underway') AND ($1 = '' OR substr(division, 1, length($1)) = $1) \
+               GROUP BY state, system, stage, subscription, dataset, code \
+               ORDER BY 7 DESC, system, code, state, stage, subscription, dataset LIMIT $2";
+    let group = |row: &Row| Group {
+        state: row.text(0),
+        system: row.text(1),
+        stage: row.text(2),
+        subscription: row.text(3),
+        dataset: row.text(4),
+        code: row.text(5),
+        letters: row.int(6),
+        first: row.int(7),
+        last: row.int(8),
+    };
+    Ok(store.read(sql, &[division.into(), limit.into()]).await?.iter().map(group).collect())
+}
+
+fn summary(row: &Row) -> Summary {
+    Summary {
+        id: row.text(0),
+        state: row.text(1),
+        stage: row.text(2),
+        subscription: row.text(3),
+        event_id: row.text(4),
+        system: row.text(5),
+        date: row.text(6),
+        dataset: row.text(7),
+        code: row.text(8),
+        faults: serde_json::from_str(&row.text(9)).unwrap_or(Value::Null),
+        at: row.int(10),
+    }
+}
+
+/// SQL condition for dead letters that await a decision.
+const OPEN: &str = "state IN ('parked', 'rejected')";
+
+/// SQL condition for replayable dead letters: those from the router or a lane. Rows that could not be decoded or mapped must be
+/// reread from the source instead. Messages that are not events are excluded, because they carry the names of a
+/// [placeholder](model::event::event::placeholder_event) and the router would not recognise them again.
+const REPLAYABLE: &str =
+    "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver') AND (system <> 'unknown' OR dataset <> 'unknown')";
+
+/// SQL condition for discards that can be undone: router dead letters whose body is still stored. Reconciliation counts them
+/// as rejected, and the version check compares them with later versions.
+///
+/// Deliveries are excluded, because nothing would stop one from overwriting a later delivery. Discards in format 1
+/// are excluded too. They have neither `settled_at` nor ordering, so they could overwrite a correction with the
+/// same sequence.
+const RECALLABLE: &str = "state = 'discarded' AND stage = 'route' AND body <> '' AND settled_at > 0 \
+                        AND (system <> 'unknown' OR dataset <> 'unknown')";
+
+/// SQL condition for the dead letters of the current chunk.
+const IN_CHUNK: &str = "id IN (SELECT value ->> 0 FROM {rows})";
+
+/// The SQL clause that returns the dead letter columns needed to record a decision.
+const RETURNING: &str = "RETURNING event_id, system, bookdate, dataset, occurrence, stage, subscription, partition_key";
+
+/// SQL expression for a dead letter's state before it was marked for replay. The `arrival` table still shows whether its
+/// record was rejected.
+const PREVIOUS_STATE: &str = "CASE WHEN stage = 'route' AND EXISTS \
+                    (SELECT 1 FROM arrival WHERE arrival.occurrence = dead.occurrence AND arrival.state = 'rejected') \
+                    THEN 'rejected' ELSE 'parked' END";
+
+/// A class of dead letters on which an operator can act.
+#[derive(Debug, Clone, Copy)]
+pub enum Selection {
+    All,
+    /// Parked or rejected, and so awaiting a decision.
+    Open,
+    /// Open, and possible to replay.
+    Replayable,
+    /// Discarded, and still possible to replay.
+    Recallable,
+    /// Marked for replay, but not yet published.
+    Replaying,
+}
+
+impl Selection {
+    fn condition(self) -> &'static str {
+        match self {
+            Self::All => "state IN ('parked', 'rejected', 'replaying', 'underway', 'replayed', 'discarded')",
+            Self::Open => OPEN,
+            Self::Replayable => REPLAYABLE,
+            Self::Recallable => RECALLABLE,
+            Self::Replaying => "state = 'replaying'",
+        }
+    }
+}
+
+/// Counts the dead letters of a selection that match the filter.
+pub async fn count(store: &Store, filter: &Filter, selection: Selection) -> Result<i64, Error> {
+    let sql = format!("SELECT COUNT(*) FROM dead WHERE {} AND {}", filter.condition(), selection.condition());
+    Ok(store.read(&sql, &filter.args()).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// Returns the ids of a selection that match the filter, oldest first.
+pub(crate) async fn matching_ids(store: &Store, filter: &Filter, selection: Selection) -> Result<Vec<String>, Error> {
+    oldest_first(store, &format!("{} AND {}", filter.condition(), selection.condition()), &filter.args()).await
+}
+
+/// Returns the ids of all dead letters that are marked for replay, oldest first.
+pub(crate) async fn replaying_ids(store: &Store) -> Result<Vec<String>, Error> {
+    oldest_first(store, Selection::Replaying.condition(), &[]).await
+}
+
+/// Selects dead letter ids, oldest first. The ids are selected once, so a dead letter that is parked again meanwhile is not
+/// processed twice.
+async fn oldest_first(store: &Store, condition: &str, args: &[Arg]) -> Result<Vec<String>, Error> {
+    let rows = store.read(&format!("SELECT id FROM dead WHERE {condition} ORDER BY place, id"), args).await?;
+    Ok(rows.into_iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns whether any dead letters are marked for replay but not yet published.
+pub async fn any_replaying(store: &Store) -> Result<bool, Error> {
+    Ok(!store.read("SELECT id FROM dead WHERE state = 'replaying' LIMIT 1", &[]).await?.is_empty())
+}
+
+/// The encrypted body of a dead letter, with the columns that say whether it is an event.
+pub struct StoredBody {
+    pub body: String,
+    pub code: String,
+    pub stage: String,
+}
+
+/// Returns the body of a dead letter.
+pub async fn body(store: &Store, id: &str) -> Result<Option<StoredBody>, Error> {
+    let rows = store.read("SELECT body, code, stage FROM dead WHERE id = $1", &[id.into()]).await?;
+    Ok(rows.first().map(|row| StoredBody { body: row.text(0), code: row.text(1), stage: row.text(2) }))
+}
+
+/// The lifecycle state of a dead letter.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum State {
+    Parked,
+    Rejected,
+    /// An operator requested a replay, which a running hub will publish.
+    Replaying,
+    /// The replay is on the bus, but the router or lane has not processed it yet.
+    Underway,
+    Replayed,
+    Discarded,
+}
+
+impl State {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Parked => "parked",
+            Self::Rejected => "rejected",
+            Self::Replaying => "replaying",
+            Self::Underway => "underway",
+            Self::Replayed => "replayed",
+            Self::Discarded => "discarded",
+        }
+    }
+}
+
+/// A rejected or parked message, with its origin, errors and body.
+#[derive(Debug, Clone)]
+pub struct DeadLetter {
+    pub id: String,
+    pub state: State,
+    /// decode, map, route or deliver
+    pub stage: String,
+    /// Empty before dispatch.
+    pub subscription: String,
+    pub partition_key: String,
+    pub event_id: String,
+    pub occurrence: String,
+    pub system: String,
+    pub bookdate: String,
+    pub dataset: String,
+    /// The twelve-digit division code, or empty for a row that produced no event.
+    pub division: String,
+    pub faults: Vec<Fault>,
+    /// The original message. Encrypted in the database.
+    pub body: Vec<u8>,
+    /// The ordinal among its key's dead letters, if inherited from an earlier dead letter of the same message.
+    pub ordinal: Option<i64>,
+}
+
+/// Matches a rejected row that was valid when it was read again. If it is rejected once more, it counts as new.
+const FIXED_ROW: &str = "(dead.state = 'replayed' AND dead.stage IN ('decode', 'map'))";
+
+/// Counts those of the dead letters that exist, except rows that were fixed.
+pub(crate) async fn count_existing(tx: &mut Tx, ids: &FxHashSet<&str>) -> Result<usize, Error> {
+    let sql = format!("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {{rows}}) AND COALESCE(NOT {FIXED_ROW}, FALSE)");
+    Ok(tx.read(&sql, &[json_ids(ids.iter().copied()).into()]).await?.len())
+}
+
+/// A dead letter with the derived values that are stored for it.
+pub(crate) struct NewDeadLetter<'a> {
+    pub dead_letter: &'a DeadLetter,
+    pub code: String,
+    /// The redacted errors, as JSON.
+    pub faults: String,
+    pub encrypted_body: String,
+    pub ordinal: i64,
+}
+
+/// Inserts distinct dead letters, or reopens them unless they are parked or rejected. Returns the ids of the changed rows.
+pub(crate) async fn upsert(tx: &mut Tx, dead_letters: Vec<NewDeadLetter<'_>>) -> Result<FxHashSet<String>, Error> {
+    let row = |NewDeadLetter { dead_letter, code, faults, encrypted_body, ordinal }| {
+        json!([
+            dead_letter.id,
+            dead_letter.state.as_str(),
+            dead_letter.stage,
+            dead_letter.subscription,
+            dead_letter.partition_key,
+            dead_letter.event_id,
+            dead_letter.occurrence,
+            dead_letter.system,
+            dead_letter.bookdate,
+            dead_letter.dataset,
+            code,
+            faults,
+            encrypted_body,
+            ordinal,
+            dead_letter.division
+        ])
+    };
+    let rows: Value = dead_letters.into_iter().map(row).collect();
+    let sql = format!(
+        "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, faults, body, at, note, place, division) \
+         SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7, value ->> 8, value ->> 9, \
+         value ->> 10, value ->> 11, value ->> 12, $2, '', CAST(value ->> 13 AS BIGINT), value ->> 14 FROM {{rows}} WHERE true \
+         ON CONFLICT (id) DO UPDATE SET state = excluded.state, code = excluded.code, faults = excluded.faults, at = excluded.at, \
+         body = CASE WHEN dead.body = '' THEN excluded.body ELSE dead.body END, \
+         bookdate = CASE WHEN {FIXED_ROW} THEN excluded.bookdate ELSE dead.bookdate END \
+         WHERE dead.state NOT IN ('parked', 'rejected') RETURNING id"
+    );
+    Ok(tx.read(&sql, &[(&rows).into(), clock::millis().into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// The codes of dead letters that are parked only because they are behind another: `router::BEHIND`, `deliver::BEHIND` and
+/// `deliver::webhook::KEY_HELD` (a test compares them). They are replayed automatically once the key is unblocked.
+pub const FOLLOWERS: [&str; 3] = ["CH-5304", "CH-6502", "CH-6010"];
+
+const STATES: [&str; 6] = ["parked", "rejected", "replaying", "underway", "replayed", "discarded"];
+
+/// Selects the dead letters of a batch's events, and for each key and blocking state the oldest other dead letter.
+const OF_BATCH: &str = "SELECT partition_key, id, event_id, occurrence, state, place FROM dead \
+     WHERE id IN (SELECT id FROM dead WHERE event_id IN (SELECT value ->> 1 FROM {rows}) \
+     AND COALESCE(stage = $2 AND subscription = $3, FALSE) \
+     UNION ALL SELECT (SELECT id FROM dead WHERE partition_key = k.name AND stage = $2 AND subscription = $3 AND state = s.name \
+     AND event_id NOT IN (SELECT value ->> 1 FROM {rows}) ORDER BY place LIMIT 1) \
+     FROM (SELECT DISTINCT value ->> 0 AS name FROM {rows}) AS k \
+     CROSS JOIN (SELECT 'parked' AS name UNION ALL SELECT 'replaying' UNION ALL SELECT 'underway') AS s) ORDER BY place";
+
+/// Selects the keys that are blocked by a dead letter outside the batch.
+const HELD: &str = "SELECT k.name FROM (SELECT DISTINCT value ->> 0 AS name FROM {rows}) AS k \
+     CROSS JOIN (SELECT 'parked' AS name UNION ALL SELECT 'replaying' UNION ALL SELECT 'underway') AS s \
+     WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = $2 AND subscription = $3 AND state = s.name \
+     AND id NOT IN (SELECT value ->> 1 FROM {rows}) ORDER BY place LIMIT 1) IS NOT NULL";
+
+/// Selects the keys whose oldest parked dead letter is only a follower. Deliveries of one record share an ordinal.
+const FIRST_PARKED: &str = "SELECT k.name FROM (SELECT DISTINCT value ->> 0 AS name FROM {rows}) AS k \
+     WHERE (SELECT code FROM dead WHERE partition_key = k.name AND stage = $2 AND subscription = $3 AND state = 'parked' \
+     ORDER BY place, CASE WHEN code IN ($4, $5, $6) THEN 0 ELSE 1 END LIMIT 1) IN ($4, $5, $6)";
+
+const NEWEST: &str = "SELECT MAX((SELECT place FROM dead WHERE partition_key = value ->> 0 AND stage = value ->> 1 \
+     AND subscription = value ->> 2 AND state = value ->> 3 ORDER BY place DESC LIMIT 1)) FROM {rows}";
+
+/// The identity, state and order of one dead letter of a partition key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct KeyedDeadLetter {
+    pub id: String,
+    pub event_id: String,
+    pub occurrence: String,
+    pub state: String,
+    /// The ordinal among the dead letters of its key.
+    pub ordinal: i64,
+}
+
+/// For a batch of `(partition key, event id)`, returns the events' dead letters and the oldest that block the keys. Each comes
+/// with its key, oldest first.
+pub(crate) async fn of_batch(
+    store: &Store,
+    stage: &str,
+    subscription: &str,
+    batch: &[(&str, &str)],
+) -> Result<Vec<(String, KeyedDeadLetter)>, Error> {
+    let rows = store.read(OF_BATCH, &[Arg::rows(batch.iter().copied()), stage.into(), subscription.into()]).await?;
+    let keyed = |row: &Row| KeyedDeadLetter {
+        id: row.text(1),
+        event_id: row.text(2),
+        occurrence: row.text(3),
+        state: row.text(4),
+        ordinal: row.int(5),
+    };
+    Ok(rows.iter().map(|row| (row.text(0), keyed(row))).collect())
+}
+
+/// Returns the keys of these dead letters that are blocked by a dead letter not among them.
+pub(crate) async fn held_by_others(
+    tx: &mut Tx,
+    stage: &str,
+    subscription: &str,
+    dead_letters: &[&DeadLetter],
+) -> Result<BTreeSet<String>, Error> {
+    let keys = Arg::rows(dead_letters.iter().map(|dead_letter| (&dead_letter.partition_key, &dead_letter.id)));
+    let rows = tx.read(HELD, &[keys, stage.into(), subscription.into()]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns the keys whose oldest parked dead letter is a follower, which may now be replayed.
+pub(crate) async fn with_followers(tx: &mut Tx, stage: &str, subscription: &str, keys: &[&str]) -> Result<Vec<String>, Error> {
+    let args: Vec<Arg> =
+        [Arg::rows(keys)].into_iter().chain([stage, subscription].into_iter().chain(FOLLOWERS).map(Arg::from)).collect();
+    Ok(tx.read(FIRST_PARKED, &args).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns the highest ordinal of these keys' dead letters at the router, or 0 if there are none.
+pub async fn newest_routed(store: &Store, keys: &FxHashSet<String>) -> Result<i64, Error> {
+    let keys = in_each_state(keys.iter().map(|key| (key.as_str(), "route", "")));
+    let rows = store.read(NEWEST, &[keys]).await?;
+    Ok(rows.first().map_or(0, |row| row.int(0)))
+}
+
+/// Returns the highest ordinal of the dead letters with these `(key, stage, receiver)`, or 0 if there are none.
+pub(crate) async fn newest(tx: &mut Tx, keys: &[(&str, &str, &str)]) -> Result<i64, Error> {
+    Ok(tx.read(NEWEST, &[in_each_state(keys.iter().copied())]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+fn in_each_state<'a>(keys: impl Iterator<Item = (&'a str, &'a str, &'a str)>) -> Arg {
+    let keys: BTreeSet<_> = keys.collect();
+    Arg::rows(keys.into_iter().flat_map(|(key, stage, subscription)| STATES.map(|state| (key, stage, subscription, state))))
+}
+
+/// A dead letter whose state was just changed.
+pub(crate) struct ChangedDeadLetter {
+    pub event_id: String,
+    pub system: String,
+    pub bookdate: String,
+    pub dataset: String,
+    pub occurrence: String,
+    pub stage: String,
+    pub subscription: String,
+    pub partition_key: String,
+}
+
+impl ChangedDeadLetter {
+    /// Reads the columns of [`RETURNING`].
+    fn of(row: &Row) -> Self {
+        Self {
+            event_id: row.text(0),
+            system: row.text(1),
+            bookdate: row.text(2),
+            dataset: row.text(3),
+            occurrence: row.text(4),
+            stage: row.text(5),
+            subscription: row.text(6),
+            partition_key: row.text(7),
+        }
+    }
+
+    /// Returns whether it is a delivery to a receiver, as opposed to a record at the router.
+    pub fn is_delivery(&self) -> bool {
+        self.stage == "deliver"
+    }
+}
+
+/// Records an operator's decision on those of the dead letters that are still in the selection `from`.
+pub(crate) async fn decide(
+    tx: &mut Tx,
+    ids: &[String],
+    from: Selection,
+    state: State,
+    reason: &str,
+) -> Result<Vec<ChangedDeadLetter>, Error> {
+    let from = from.condition();
+    let sql = format!("UPDATE dead SET state = $2, note = $3, settled_at = $4 WHERE {IN_CHUNK} AND {from} {RETURNING}");
+    let rows = tx.read(&sql, &[Arg::rows(ids), state.as_str().into(), reason.into(), clock::millis().into()]).await?;
+    Ok(rows.iter().map(ChangedDeadLetter::of).collect())
+}
+
+/// Marks those of the dead letters that are parked or rejected as underway.
+pub(crate) async fn resume_stopped(tx: &mut Tx, ids: &[&str]) -> Result<Vec<ChangedDeadLetter>, Error> {
+    let sql = format!(
+        "UPDATE dead SET state = 'underway' WHERE id IN (SELECT value ->> 0 FROM {{rows}}) \
+         AND COALESCE(state IN ('parked', 'rejected'), FALSE) {RETURNING}"
+    );
+    Ok(tx.read(&sql, &[json_ids(ids.iter().copied()).into()]).await?.iter().map(ChangedDeadLetter::of).collect())
+}
+
+/// Marks the followers of these keys for replay, up to the first dead letter with an error of its own.
+pub(crate) async fn mark_followers(
+    tx: &mut Tx,
+    stage: &str,
+    subscription: &str,
+    keys: &[String],
+    note: &str,
+) -> Result<Vec<ChangedDeadLetter>, Error> {
+    let codes = FOLLOWERS.map(|code| format!("'{code}'")).join(", ");
+    let sql = format!(
+        "UPDATE dead SET state = 'replaying', note = $4 WHERE state = 'parked' AND code IN ({codes}) AND id IN (SELECT id FROM \
+         (SELECT id, place, MIN(CASE WHEN code NOT IN ({codes}) THEN place END) OVER (PARTITION BY partition_key) AS held_from FROM dead \
+          WHERE partition_key IN (SELECT value ->> 0 FROM {{rows}}) AND stage = $2 AND subscription = $3 \
+          AND state IN ('parked', 'replaying', 'underway')) AS waiting WHERE held_from IS NULL OR place <= held_from) {RETURNING}"
+    );
+    let rows = tx.read(&sql, &[Arg::rows(keys), stage.into(), subscription.into(), note.into()]).await?;
+    Ok(rows.iter().map(ChangedDeadLetter::of).collect())
+}
+
+/// A dead letter that is marked for replay.
+pub(crate) struct MarkedDeadLetter {
+    pub id: String,
+    pub stage: String,
+    pub subscription: String,
+    pub occurrence: String,
+    pub encrypted_body: String,
+    /// When it was dead-lettered. A different time shows that it was processed and dead-lettered again.
+    at: i64,
+}
+
+/// Returns the oldest dead letters that are marked for replay.
+pub(crate) async fn oldest_marked(store: &Store, limit: i64) -> Result<Vec<MarkedDeadLetter>, Error> {
+    let sql =
+        "SELECT id, stage, subscription, occurrence, body, at FROM dead WHERE state = 'replaying' ORDER BY place, id LIMIT $1";
+    let marked = |row: Row| MarkedDeadLetter {
+        id: row.text(0),
+        stage: row.text(1),
+        subscription: row.text(2),
+        occurrence: row.text(3),
+        encrypted_body: row.text(4),
+        at: row.int(5),
+    };
+    Ok(store.read(sql, &[limit.into()]).await?.into_iter().map(marked).collect())
+}
+
+/// Matches the dead letters of [`unchanged_rows`] that are as they were read.
+const UNCHANGED: &str = "FROM {rows} WHERE dead.id = value ->> 0 AND dead.at = CAST(value ->> 1 AS BIGINT) \
+              AND COALESCE(state = 'replaying', FALSE)";
+
+fn unchanged_rows(dead_letters: &[&MarkedDeadLetter]) -> Arg {
+    (&dead_letters.iter().map(|marked| json!([marked.id, marked.at])).collect::<Value>()).into()
+}
+
+/// Marks published dead letters as underway, unless they changed since they were read. Returns the receiver of each delivery
+/// among them.
+pub(crate) async fn mark_underway(tx: &mut Tx, dead_letters: &[&MarkedDeadLetter]) -> Result<Vec<String>, Error> {
+    let sql = format!("UPDATE dead SET state = 'underway' {UNCHANGED} RETURNING dead.stage, dead.subscription");
+    let rows = tx.read(&sql, &[unchanged_rows(dead_letters)]).await?;
+    Ok(rows.iter().filter(|row| row.str(0) == "deliver").map(|row| row.text(1)).collect())
+}
+
+/// The marked dead letters whose replay is cancelled.
+#[derive(Clone, Copy)]
+pub(crate) enum Unmark<'a> {
+    /// Those with these ids.
+    Ids(&'a [String]),
+    /// Those of these that have not changed since they were read.
+    Unchanged(&'a [&'a MarkedDeadLetter]),
+}
+
+/// Restores the state that dead letters had before they were marked for replay. Returns each with that state.
+pub(crate) async fn unmark(tx: &mut Tx, which: Unmark<'_>) -> Result<Vec<(ChangedDeadLetter, State)>, Error> {
+    let (condition, rows) = match which {
+        Unmark::Ids(ids) => (format!("WHERE {IN_CHUNK} AND state = 'replaying'"), Arg::rows(ids)),
+        Unmark::Unchanged(dead_letters) => (UNCHANGED.to_owned(), unchanged_rows(dead_letters)),
+    };
+    let rows = tx.read(&format!("UPDATE dead SET state = {PREVIOUS_STATE} {condition} {RETURNING}, state"), &[rows]).await?;
+    let state = |row: &Row| if row.str(8) == "rejected" { State::Rejected } else { State::Parked };
+    Ok(rows.iter().map(|row| (ChangedDeadLetter::of(row), state(row))).collect())
+}
+
+/// Closes dead letters. Looks them up by id, however many others are open.
+const CLOSE: &str = "UPDATE dead SET state = 'replayed', note = COALESCE(NULLIF($2, ''), note), settled_at = $3 \
+     WHERE id IN (SELECT value ->> 0 FROM {rows}) AND COALESCE(CASE WHEN $4 = 'through' THEN state IN ('replaying', 'underway') \
+     WHEN $4 = 'mended' THEN state = 'rejected' AND stage IN ('decode', 'map') ELSE state = 'rejected' AND stage = 'route' END, FALSE) \
+     RETURNING id, event_id, occurrence, system, bookdate, dataset, stage";
+
+/// The reason for closing dead letters. It determines which states qualify and which note is stored.
+#[derive(Debug, Clone, Copy)]
+pub enum CloseReason<'a> {
+    /// A replay succeeded. The note about who requested it is kept.
+    Replayed,
+    /// Rows that an adapter rejected are now valid.
+    Fixed(&'a str),
+    /// Records that the router rejected were replaced by others.
+    Replaced(&'a str),
+}
+
+/// A dead letter that has just been closed.
+#[derive(Debug)]
+pub struct ClosedDeadLetter {
+    pub id: String,
+    pub event_id: String,
+    pub occurrence: String,
+    pub system: String,
+    pub bookdate: String,
+    pub dataset: String,
+    pub stage: String,
+}
+
+impl ClosedDeadLetter {
+    fn of(row: &Row) -> Self {
+        let [id, event_id, occurrence, system, bookdate, dataset, stage] = [0, 1, 2, 3, 4, 5, 6].map(|column| row.text(column));
+        Self { id, event_id, occurrence, system, bookdate, dataset, stage }
+    }
+}
+
+/// Closes those of the dead letters whose state and stage fit the reason. The caller updates the reconciliation and the
+/// ledger.
+///
+/// # Errors
+/// The database failed.
+pub async fn close(tx: &mut Tx, ids: &[&str], reason: CloseReason<'_>) -> Result<Vec<ClosedDeadLetter>, Error> {
+    let (mode, note) = match reason {
+        CloseReason::Replayed => ("through", ""),
+        CloseReason::Fixed(note) => ("mended", note),
+        CloseReason::Replaced(note) => ("replaced", note),
+    };
+    let ids = json_ids(ids.iter().copied());
+    let rows = tx.read(CLOSE, &[ids.into(), note.into(), clock::millis().into(), mode.into()]).await?;
+    Ok(rows.iter().map(ClosedDeadLetter::of).collect())
+}

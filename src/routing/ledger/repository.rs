@@ -1,0 +1,8 @@
+//! All SQL of this crate. Each file owns the tables that its header names.
+
+pub(crate) mod archive;
+pub mod arrival;
+pub mod books;
+pub mod chains;
+mod checked;
+pub mod receipts;

@@ -1,0 +1,209 @@
+//! The per-record counters of open and parked deliveries, on which reconciliation is based. The router and the lanes update
+//! them in any order.
+//!
+//! All writers lock the rows in the order of their occurrences, to avoid deadlocks on PostgreSQL.
+//!
+//! This file owns `arrival` and the other tables with rows for each record: `push_counted`, `unrouted` and `person_event`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use super::checked;
+use db::{Arg, Error, Rows, Store, Tx};
+use model::event::{Event, Occurrence};
+
+/// An event with the amounts to add to its open and parked delivery counters.
+pub type Change<'a, R = Value> = (&'a Event<R>, (i64, i64));
+
+/// Adds to the counters of open and parked deliveries. Call it once per transaction.
+///
+/// The router publishes before it commits, so a record's row may not exist yet. It is then created here, and the router adds
+/// its own counts later.
+pub async fn add<R: Sync>(tx: &mut Tx, changes: &[Change<'_, R>]) -> Result<(), Error> {
+    // Sort and sum per record, because an upsert must not touch a row twice.
+    let mut sums: BTreeMap<&str, (&Event<R>, i64, i64)> = BTreeMap::new();
+    for (event, (open, parked)) in changes {
+        let sum = sums.entry(event.occurrence.as_str()).or_insert((event, 0, 0));
+        (sum.1, sum.2) = (sum.1 + open, sum.2 + parked);
+    }
+    if sums.is_empty() {
+        return Ok(());
+    }
+    let rows =
+        sums.into_iter().map(|(occurrence, (event, open, parked))| (occurrence, event.account(), &event.bookdate, open, parked));
+    let rows = Arg::rows(rows);
+    tx.put(
+        "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+         SELECT value ->> 0, value ->> 1, value ->> 2, 'early', CAST(value ->> 3 AS BIGINT), CAST(value ->> 4 AS BIGINT) FROM {rows} WHERE true \
+         ON CONFLICT (occurrence) DO UPDATE SET open = arrival.open + excluded.open, parked = arrival.parked + excluded.parked",
+        [rows],
+    )
+    .await
+}
+
+/// The router's decision about a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Outcome {
+    /// The record was sent to this number of receivers.
+    Dispatched(usize),
+    /// The router parked the record, which counts as one open and parked delivery.
+    Parked,
+    Duplicate,
+    Rejected,
+    Superseded,
+}
+
+/// Counts routed records. It adds to existing counters instead of setting them, because a lane may already have counted its
+/// delivery.
+pub async fn count_routed(tx: &mut Tx, records: &[(&Event, Outcome)]) -> Result<(), Error> {
+    let mut rows: Vec<_> = records
+        .iter()
+        .map(|(event, outcome)| {
+            let (state, open, parked) = match *outcome {
+                Outcome::Dispatched(copies) => ("dispatched", copies, 0_usize),
+                Outcome::Parked => ("dispatched", 1, 1),
+                Outcome::Rejected => ("rejected", 0, 0),
+                Outcome::Superseded => ("superseded", 0, 0),
+                Outcome::Duplicate => ("duplicate", 0, 0),
+            };
+            (&event.occurrence, event.account(), &event.bookdate, state, open, parked)
+        })
+        .collect();
+    rows.sort_unstable();
+    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+         SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, CAST(value ->> 4 AS BIGINT), CAST(value ->> 5 AS BIGINT) FROM {rows} WHERE true \
+         ON CONFLICT (occurrence) DO UPDATE SET state = excluded.state, open = arrival.open + excluded.open, parked = arrival.parked + excluded.parked";
+    tx.put(sql, [Arg::rows(rows)]).await
+}
+
+/// Counts events that the hub published itself, each with its number of receivers. They must be unique and sorted by occurrence.
+pub(crate) async fn count_internal(tx: &mut Tx, events: &[(&Event, usize)]) -> Result<(), Error> {
+    let rows: Value = events
+        .iter()
+        .map(|(event, receivers)| json!([event.occurrence, event.system().as_str(), event.bookdate, receivers]))
+        .collect();
+    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+               SELECT value ->> 0, value ->> 1, value ->> 2, 'dispatched', CAST(value ->> 3 AS BIGINT), 0 FROM {rows} WHERE true \
+               ON CONFLICT (occurrence) DO UPDATE SET state = excluded.state, open = arrival.open + excluded.open";
+    tx.execute(sql, &[(&rows).into()]).await.map(drop)
+}
+
+/// Counts events as rejected unless they are already counted. Returns the occurrences that were new.
+pub async fn count_rejected(tx: &mut Tx, events: &[Event]) -> Result<Vec<String>, Error> {
+    let mut rows: Vec<_> = events.iter().map(|event| (&event.occurrence, event.account(), &event.bookdate)).collect();
+    rows.sort_unstable();
+    let sql = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
+               SELECT value ->> 0, value ->> 1, value ->> 2, 'rejected', 0, 0 FROM {rows} WHERE true ON CONFLICT DO NOTHING RETURNING occurrence";
+    Ok(tx.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Adds `sign` times its number of dead letters to the parked counter of each occurrence.
+pub async fn add_parked(tx: &mut Tx, dead_letters: &BTreeMap<&str, i64>, sign: i64) -> Result<(), Error> {
+    let sql = "UPDATE arrival SET parked = parked + $2 * CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE occurrence = value ->> 0";
+    tx.execute(sql, &[Arg::rows(dead_letters), sign.into()]).await.map(drop)
+}
+
+/// Counts occurrences as rejected, and ends as many parked deliveries of each as it has discarded dead letters.
+pub async fn reject_discarded(tx: &mut Tx, dead_letters: &BTreeMap<&str, i64>) -> Result<(), Error> {
+    let sql = "UPDATE arrival SET state = 'rejected', \
+                    open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
+                    parked = CASE WHEN parked > 0 THEN parked - CAST(value ->> 1 AS BIGINT) ELSE 0 END \
+                    FROM {rows} WHERE occurrence = value ->> 0";
+    tx.execute(sql, &[Arg::rows(dead_letters)]).await.map(drop)
+}
+
+/// Deletes the rows of these occurrences, whatever their state.
+pub async fn delete(tx: &mut Tx, occurrences: &[&str]) -> Result<(), Error> {
+    let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
+    tx.execute("DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[(&rows).into()]).await.map(drop)
+}
+
+/// Returns whether any of these occurrences has an open delivery.
+pub(crate) async fn any_open(store: &Store, occurrences: Vec<&Occurrence>) -> Result<bool, Error> {
+    let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND COALESCE(open > 0, FALSE)";
+    Ok(!store.read(sql, &[Arg::rows(occurrences)]).await?.is_empty())
+}
+
+/// Returns the reconciliation day of an occurrence.
+pub(crate) async fn bookdate(store: &Store, occurrence: &str) -> Result<Option<String>, Error> {
+    let rows = checked::read(store, "t", "SELECT bookdate FROM arrival WHERE occurrence = $1", &[occurrence.into()]).await?;
+    Ok(rows.first().map(|row| row.text(0)))
+}
+
+/// A record that was purged after all its deliveries had ended.
+pub(crate) struct SettledRecord {
+    pub occurrence: String,
+    pub bookdate: String,
+    pub system: String,
+    /// The reconciliation column that counts it.
+    pub outcome: String,
+}
+
+/// Deletes those of the occurrences that are settled and were counted on `last_day` or earlier.
+pub(crate) async fn delete_settled(
+    tx: &mut Tx,
+    occurrences: Vec<&Occurrence>,
+    last_day: String,
+) -> Result<Vec<SettledRecord>, Error> {
+    let sql = "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND bookdate <= $2 \
+               AND state IN ('dispatched', 'duplicate', 'superseded') AND open = 0 AND parked = 0 \
+               RETURNING occurrence, bookdate, system, CASE WHEN state = 'dispatched' THEN 'delivered' ELSE state END";
+    let rows = tx.read(sql, &[Arg::rows(occurrences), last_day.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| SettledRecord { occurrence: row.text(0), bookdate: row.text(1), system: row.text(2), outcome: row.text(3) })
+        .collect())
+}
+
+/// Deletes the marks that a source has counted these pushed occurrences.
+pub(crate) async fn delete_counted_pushes(tx: &mut Tx, occurrences: &BTreeSet<String>) -> Result<(), Error> {
+    tx.put("DELETE FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", [Arg::rows(occurrences)]).await
+}
+
+const SAVE_TO_OUTBOX: &str = "INSERT INTO unrouted (occurrence, place, at, sealed) \
+                    SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
+
+/// Messages for the outbox `unrouted`.
+#[derive(Default)]
+pub(crate) struct OutboxPage(Rows);
+
+impl OutboxPage {
+    pub fn push(&mut self, occurrence: &Occurrence, ordinal: i64, encrypted: &str) {
+        self.0.push((occurrence, ordinal, encrypted));
+    }
+
+    /// Saves the messages that the outbox lacks, in the caller's transaction.
+    pub async fn save_in(self, tx: &mut Tx, at: i64) -> Result<(), Error> {
+        tx.execute(SAVE_TO_OUTBOX, &[self.0.into(), at.into()]).await.map(drop)
+    }
+
+    /// Saves the messages that the outbox lacks, in a transaction of their own.
+    pub async fn save(self, store: &Store, at: i64) -> Result<(), Error> {
+        store.write(SAVE_TO_OUTBOX, &[self.0.into(), at.into()]).await.map(drop)
+    }
+}
+
+/// Stores `(person key, event id)` pairs, using the keys that the receivers get.
+pub async fn name_persons(tx: &mut Tx, mut named: BTreeSet<(&str, &str)>) -> Result<(), Error> {
+    named.retain(|(person, _)| !person.is_empty());
+    if named.is_empty() {
+        return Ok(());
+    }
+    let sql = "INSERT INTO person_event (person_key, event_id) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
+    tx.put(sql, [Arg::rows(named)]).await
+}
+
+/// An event that names a person.
+pub(crate) struct Mention {
+    pub event_id: String,
+    pub person_key: String,
+}
+
+/// Returns the events that name these person keys.
+pub(crate) async fn mentions_of_persons(store: &Store, person_keys: &[String]) -> Result<Vec<Mention>, Error> {
+    let sql =
+        "SELECT e.event_id, e.person_key FROM {rows} JOIN person_event e ON e.person_key = value ->> 0 WHERE e.records <> ''";
+    let rows = checked::require_intact("person_event", checked::read(store, "tt", sql, &[Arg::rows(person_keys)]).await?)?;
+    Ok(rows.iter().map(|row| Mention { event_id: row.text(0), person_key: row.text(1) }).collect())
+}

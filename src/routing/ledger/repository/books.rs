@@ -1,0 +1,182 @@
+//! The inputs of the reconciliation: the tables `handed_over`, `written_off`, `tally`, `tally_past` and `refused_tally`.
+
+use std::collections::BTreeMap;
+
+use db::{Arg, Backend, Error, Row, Store, Tx};
+
+/// The tally tables, each with its grouping columns.
+pub const TALLIES: [(&str, &str); 3] =
+    [("tally", "bookdate, system, what"), ("dead_tally", "code, stage, state"), ("refused_tally", "bookdate, system")];
+
+/// Two queries for record outcomes: from the tally, and as a fallback from the rows that it summarises.
+const ARRIVED: [&str; 2] = [
+    "SELECT bookdate, system, what, CAST(SUM(records) AS BIGINT) FROM tally WHERE bookdate >= $1 GROUP BY bookdate, system, what \
+     UNION ALL SELECT bookdate, system, what, records FROM tally_past WHERE bookdate >= $1",
+    "SELECT bookdate, system, CASE WHEN state NOT IN ('dispatched', 'early') THEN state WHEN parked > 0 THEN 'parked' \
+     WHEN state = 'early' OR open > 0 THEN 'open' ELSE 'delivered' END AS what, COUNT(*) FROM arrival WHERE bookdate >= $1 \
+     GROUP BY bookdate, system, what",
+];
+
+/// The same two queries for rejected rows. A row that was valid when read again counts as a record instead.
+const REJECTED: [&str; 2] = [
+    "SELECT bookdate, system, CAST(SUM(records) AS BIGINT) FROM refused_tally WHERE bookdate >= $1 GROUP BY bookdate, system \
+     HAVING SUM(records) <> 0",
+    "SELECT bookdate, system, COUNT(*) FROM dead WHERE stage IN ('decode', 'map') AND state <> 'replayed' AND bookdate >= $1 \
+     GROUP BY bookdate, system",
+];
+
+/// Lists the distinct systems with an index skip scan.
+const SYSTEMS: &str = "WITH RECURSIVE \
+     present(name) AS (SELECT MIN(system) FROM tally \
+        UNION ALL SELECT (SELECT MIN(system) FROM tally WHERE system > name) FROM present WHERE name IS NOT NULL), \
+     past(name) AS (SELECT MIN(system) FROM tally_past \
+        UNION ALL SELECT (SELECT MIN(system) FROM tally_past WHERE system > name) FROM past WHERE name IS NOT NULL) \
+     SELECT name FROM present UNION SELECT name FROM past";
+
+/// Merges PostgreSQL's per-statement tally rows into one per key. SQLite keeps them merged itself.
+///
+/// Keys with a single row are not rewritten, because every process runs this once a minute and years of data have a hundred
+/// thousand rows.
+pub async fn merge_tallies(store: &Store) -> Result<(), Error> {
+    if store.backend() != Backend::Postgres {
+        return Ok(());
+    }
+    for (table, key) in TALLIES {
+        let sql = format!(
+            "WITH noted AS (DELETE FROM {table} WHERE ({key}) IN (SELECT {key} FROM {table} GROUP BY {key} HAVING COUNT(*) > 1) \
+             RETURNING {key}, records) INSERT INTO {table} ({key}, records) \
+             SELECT {key}, CAST(SUM(records) AS BIGINT) FROM noted GROUP BY {key} HAVING SUM(records) <> 0"
+        );
+        let mut tx = store.begin().await?;
+        // Serialize, because two processes would lock the rows in different orders.
+        tx.lock_named(table).await?;
+        tx.execute(&sql, &[]).await?;
+        tx.commit().await?;
+    }
+    Ok(())
+}
+
+/// Every system of which a router has counted a record.
+pub async fn systems(store: &Store) -> Result<Vec<String>, Error> {
+    Ok(store.read(SYSTEMS, &[]).await?.iter().filter_map(|row| row.optional_text(0)).collect())
+}
+
+/// A count for one system on one reconciliation day.
+pub(crate) struct DayCount<T> {
+    pub day: String,
+    pub system: String,
+    pub count: T,
+}
+
+fn day_counts<T>(rows: &[Row], count: impl Fn(&Row) -> T) -> Vec<DayCount<T>> {
+    rows.iter().map(|row| DayCount { day: row.text(0), system: row.text(1), count: count(row) }).collect()
+}
+
+/// The records that a source published and the rows that it rejected.
+pub(crate) struct SourceCount {
+    pub records: i64,
+    pub rejected: i64,
+}
+
+/// Returns the sources' counts from `day` on.
+pub(crate) async fn handed_over_since(store: &Store, day: &str) -> Result<Vec<DayCount<SourceCount>>, Error> {
+    let rows =
+        store.read("SELECT bookdate, system, records, refused FROM handed_over WHERE bookdate >= $1", &[day.into()]).await?;
+    Ok(day_counts(&rows, |row| SourceCount { records: row.int(2), rejected: row.int(3) }))
+}
+
+/// The reconciliation column in which a routed record is counted.
+#[derive(Clone, Copy)]
+pub(crate) enum Column {
+    Delivered,
+    Rejected,
+    Parked,
+    Superseded,
+    Duplicate,
+    InFlight,
+}
+
+impl Column {
+    fn parse(outcome: &str) -> Self {
+        match outcome {
+            "delivered" => Self::Delivered,
+            "rejected" => Self::Rejected,
+            "parked" => Self::Parked,
+            "superseded" => Self::Superseded,
+            "duplicate" => Self::Duplicate,
+            _ => Self::InFlight,
+        }
+    }
+}
+
+/// Returns the numbers of routed records by outcome, from `day` on.
+pub(crate) async fn arrived_since(store: &Store, day: &str) -> Result<Vec<DayCount<(Column, i64)>>, Error> {
+    Ok(day_counts(&tallied(store, ARRIVED, day).await?, |row| (Column::parse(row.str(2)), row.int(3))))
+}
+
+/// Returns the numbers of written-off records from `day` on.
+pub(crate) async fn written_off_since(store: &Store, day: &str) -> Result<Vec<DayCount<i64>>, Error> {
+    let sql = "SELECT bookdate, system, records FROM written_off WHERE bookdate >= $1";
+    Ok(day_counts(&store.read_if_exists("written_off", sql, &[day.into()]).await?, |row| row.int(2)))
+}
+
+/// Returns the numbers of rows that adapters rejected, from `day` on.
+pub(crate) async fn rejected_rows_since(store: &Store, day: &str) -> Result<Vec<DayCount<i64>>, Error> {
+    Ok(day_counts(&tallied(store, REJECTED, day).await?, |row| row.int(2)))
+}
+
+async fn tallied(store: &Store, [tally, count]: [&str; 2], day: &str) -> Result<Vec<Row>, Error> {
+    match store.read(tally, &[day.into()]).await {
+        // A database that has not been migrated yet lacks this table.
+        Err(Error::Failed(_)) => store.read(count, &[day.into()]).await,
+        rows => rows,
+    }
+}
+
+/// Returns the first reconciliation day with a delivery in flight.
+pub(crate) async fn first_open_day(store: &Store) -> Result<Option<String>, Error> {
+    // A record parked for one receiver may still be in flight to another.
+    let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what = 'open' GROUP BY bookdate HAVING SUM(records) > 0 \
+               UNION ALL SELECT bookdate FROM arrival WHERE parked > 0 AND open > parked \
+               AND occurrence IN (SELECT occurrence FROM dead WHERE state IN ('parked', 'replaying', 'underway'))) AS days";
+    Ok(store.read_if_exists("tally", sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
+}
+
+/// Adds published records and rejected rows to a system's day.
+pub(crate) async fn add_handed_over(tx: &mut Tx, system: &str, day: &str, records: i64, rejected: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ($1, $2, $3, $4) \
+               ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + excluded.records, refused = handed_over.refused + excluded.refused";
+    tx.put(sql, [system.into(), day.into(), records.into(), rejected.into()]).await
+}
+
+/// Adds the purged records to the reconciliation totals, by day, system and outcome.
+pub(crate) async fn add_purged(tx: &mut Tx, counts: &BTreeMap<[String; 3], i64>) -> Result<(), Error> {
+    let sql = "INSERT INTO tally_past (bookdate, system, what, records) \
+               SELECT value ->> 0, value ->> 1, value ->> 2, CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
+               ON CONFLICT (bookdate, system, what) DO UPDATE SET records = tally_past.records + excluded.records";
+    tx.put(sql, [Arg::rows(counts.iter().map(|([day, system, what], records)| (day, system, what, records)))]).await
+}
+
+/// Sets the number of written-off records of a system's day.
+pub(crate) async fn set_written_off(tx: &mut Tx, system: &str, day: &str, records: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO written_off (system, bookdate, records) VALUES ($1, $2, $3) \
+               ON CONFLICT (system, bookdate) DO UPDATE SET records = excluded.records";
+    tx.execute(sql, &[system.into(), day.into(), records.into()]).await.map(drop)
+}
+
+/// Changes the number of written-off records of a system's day to `records`, if it is still `expected`.
+pub(crate) async fn reduce_written_off(store: &Store, system: &str, day: &str, expected: i64, records: i64) -> Result<(), Error> {
+    let sql = "UPDATE written_off SET records = $1 WHERE system = $2 AND bookdate = $3 AND records = $4";
+    store.write(sql, &[records.into(), system.into(), day.into(), expected.into()]).await.map(drop)
+}
+
+/// Returns whether a reread of this system is open.
+pub(crate) async fn has_open_reread(store: &Store, system: &str) -> Result<bool, Error> {
+    Ok(!store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty())
+}
+
+/// Returns the number of messages in the router queues, as last sampled.
+pub(crate) async fn queued_records(store: &Store) -> Result<i64, Error> {
+    let sql = "SELECT COALESCE(CAST(SUM(messages) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'records.%'";
+    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+}

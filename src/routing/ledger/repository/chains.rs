@@ -1,0 +1,374 @@
+//! The hash chains: the tables `ledger`, `ledger_head`, `ledger_checkpoint`, `ledger_root` and `ledger_near`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::checked::{self, CheckedRow, MAX_NUMBER};
+use crate::row::{GENESIS, LedgerRow};
+use db::{Arg, Error, Row, Rows, Store, Tx};
+
+const COLUMNS: &str = "chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash";
+/// The types of [`COLUMNS`], for [`checked::read`].
+const KINDS: &str = "tnnttttttt";
+
+fn ledger_row(row: &CheckedRow) -> LedgerRow {
+    LedgerRow {
+        chain: row.text(0),
+        seq: row.int(1),
+        at: row.int(2),
+        kind: row.text(3),
+        event_id: row.text(4),
+        system: row.text(5),
+        bookdate: row.text(6),
+        dataset: row.text(7),
+        body: row.text(8),
+        hash: row.text(9),
+    }
+}
+
+/// Runs a query that selects [`COLUMNS`], and fails if a row is damaged.
+async fn intact_rows(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<LedgerRow>, Error> {
+    let rows = checked::read(store, KINDS, sql, args).await?;
+    Ok(checked::require_intact("ledger", rows)?.iter().map(ledger_row).collect())
+}
+
+/// The new rows of one append.
+#[derive(Default)]
+pub(crate) struct NewRows(Rows);
+
+impl NewRows {
+    /// Adds a row. `columns` are its kind, event id, system, day, dataset and body.
+    pub fn push(&mut self, seq: i64, columns: [&str; 6], hash: &str) {
+        self.0.push((seq, <(_, _, _, _, _, _)>::from(columns), hash));
+    }
+}
+
+/// Inserts rows into a chain, all with the write time `at`.
+pub(crate) async fn insert_rows(tx: &mut Tx, chain: &str, at: i64, rows: NewRows) -> Result<(), Error> {
+    tx.put("INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
+             SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
+             FROM {rows}", [rows.0.into(), chain.into(), at.into()]).await
+}
+
+/// Deletes the rows of a chain up to and including `seq`.
+pub(crate) async fn delete_rows_through(tx: &mut Tx, chain: &str, seq: i64) -> Result<(), Error> {
+    tx.put("DELETE FROM ledger WHERE chain = $1 AND seq <= $2", [chain.into(), seq.into()]).await
+}
+
+/// Returns the unpacked rows of these events.
+pub(crate) async fn rows_of_events(store: &Store, events: &BTreeSet<String>) -> Result<Vec<LedgerRow>, Error> {
+    let sql = format!("SELECT {COLUMNS} FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {{rows}})");
+    // Packs and rows without an event have an empty event id.
+    let ids = Arg::rows(events.iter().filter(|event| !event.is_empty()));
+    intact_rows(store, &sql, &[ids]).await
+}
+
+/// Returns the next table row after `seq`, and the rows that end within `lines` entries of it. Packs are not expanded, and a
+/// damaged row becomes a placeholder.
+pub(crate) async fn rows_after(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<LedgerRow>, Error> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM ledger WHERE chain = $1 AND seq > $2 \
+         AND seq < (SELECT MIN(seq) FROM ledger WHERE chain = $1 AND seq > $2) + $3 ORDER BY seq"
+    );
+    let rows = checked::read(store, KINDS, &sql, &[chain.into(), seq.into(), lines.into()]).await?;
+    let line = |row: &CheckedRow| {
+        if row.is_intact { ledger_row(row) } else { LedgerRow::unreadable(chain, row.int(1), &row.text(9)) }
+    };
+    Ok(rows.iter().map(line).collect())
+}
+
+/// Returns the table rows of about `lines` entries before `seq`, oldest first. Packs are not expanded.
+pub(crate) async fn rows_before(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<LedgerRow>, Error> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM ledger WHERE chain = $1 AND seq < $2 \
+         AND seq > (SELECT MAX(seq) FROM ledger WHERE chain = $1 AND seq < $2) - $3 ORDER BY seq"
+    );
+    intact_rows(store, &sql, &[chain.into(), seq.into(), lines.into()]).await
+}
+
+/// The location of a table row.
+pub(crate) struct RowLocation {
+    pub chain: String,
+    pub seq: i64,
+}
+
+fn row_location(row: &CheckedRow) -> RowLocation {
+    RowLocation { chain: row.text(0), seq: row.int(1) }
+}
+
+/// Returns the table rows at these locations.
+pub(crate) async fn rows_at(store: &Store, locations: &[RowLocation]) -> Result<Vec<LedgerRow>, Error> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM {{rows}} CROSS JOIN ledger WHERE chain = value ->> 0 AND seq = CAST(value ->> 1 AS BIGINT)"
+    );
+    intact_rows(store, &sql, &[Arg::rows(locations.iter().map(|location| (&location.chain, location.seq)))]).await
+}
+
+/// Lists the chains that have rows in the database, with or without a signed head.
+///
+/// # Errors
+/// The database failed.
+pub async fn chains_with_rows(store: &Store) -> Result<Vec<String>, Error> {
+    let rows = checked::read(store, "t", &checked::distinct_values_sql("ledger", "chain", "one"), &[]).await?;
+    Ok(rows.iter().filter(|row| row.is_intact).map(|row| row.text(0)).collect())
+}
+
+/// Returns the first row of each `chain` value that is not text. Only SQLite can store such values.
+pub(crate) async fn rows_with_damaged_chain(store: &Store) -> Result<Vec<RowLocation>, Error> {
+    let sql = checked::distinct_values_sql(
+        "ledger",
+        "chain",
+        "one, CAST((SELECT MIN(seq) FROM ledger WHERE chain = one AND seq BETWEEN 0 AND $1) AS INTEGER)",
+    );
+    let rows = checked::read(store, "tn", &sql, &[MAX_NUMBER.into()]).await?;
+    Ok(rows.iter().filter(|row| !row.is_intact).map(row_location).collect())
+}
+
+/// The highest sequence number of a chain in the database, which is 0 without rows.
+pub(crate) struct LastSeq {
+    pub seq: i64,
+    pub is_intact: bool,
+}
+
+/// Returns the highest sequence number of a chain.
+pub(crate) async fn last_seq(store: &Store, chain: &str) -> Result<Option<LastSeq>, Error> {
+    let rows = checked::read(store, "n", "SELECT MAX(seq) FROM ledger WHERE chain = $1", &[chain.into()]).await?;
+    Ok(rows.last().map(|row| LastSeq { seq: row.int(0), is_intact: row.is_intact }))
+}
+
+/// Returns the write time of entry `seq`, or of the next one in the database.
+pub(crate) async fn write_time(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
+    let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq >= $2 ORDER BY seq LIMIT 1";
+    Ok(checked::read(store, "n", sql, &[chain.into(), seq.into()]).await?.first().map(|row| row.int(0)))
+}
+
+/// Returns the write time of the first row after `seq`.
+pub(crate) async fn write_time_after(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
+    let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq > $2 ORDER BY seq LIMIT 1";
+    Ok(checked::read(store, "n", sql, &[chain.into(), seq.into()]).await?.first().map(|row| row.int(0)))
+}
+
+/// Returns the last sequence number in `(after, through]` that was written before `moment`, or 0 if there is none.
+pub(crate) async fn last_seq_before(
+    store: &Store,
+    chain: &str,
+    after: i64,
+    through: i64,
+    moment: i64,
+) -> Result<Option<i64>, Error> {
+    let sql = "SELECT MAX(seq) FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4";
+    Ok(store.read(sql, &[chain.into(), after.into(), through.into(), moment.into()]).await?.first().map(|row| row.int(0)))
+}
+
+/// Returns whether a row in `(after, through]` was written before `moment`.
+pub(crate) async fn has_row_before(store: &Store, chain: &str, after: i64, through: i64, moment: i64) -> Result<bool, Error> {
+    let sql = "SELECT seq FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4 LIMIT 1";
+    Ok(!store.read(sql, &[chain.into(), after.into(), through.into(), moment.into()]).await?.is_empty())
+}
+
+/// Returns the time before which all delivery chains are fully archived. Receipt reports for earlier days are built from the
+/// archive.
+pub(crate) async fn archived_until(store: &Store) -> Result<i64, Error> {
+    let sql = "SELECT (SELECT at FROM ledger l WHERE l.chain = h.chain ORDER BY l.chain, l.seq LIMIT 1) \
+               FROM ledger_head h WHERE h.chain LIKE 'deliver.%'";
+    Ok(store.read(sql, &[]).await?.iter().map(|row| row.int(0)).filter(|at| *at > 0).min().unwrap_or(i64::MAX))
+}
+
+/// Scans a chain for a `delivered` or `parked` row whose body contains `id`, and returns its event id.
+pub(crate) async fn event_of_delivery(store: &Store, chain: &str, id: &str) -> Result<Option<String>, Error> {
+    let sql =
+        "SELECT event_id FROM ledger WHERE chain = $1 AND kind IN ('delivered', 'parked') AND body LIKE '%' || $2 || '%' LIMIT 1";
+    Ok(checked::read(store, "t", sql, &[chain.into(), id.into()]).await?.first().map(|row| row.text(0)))
+}
+
+/// The head of a chain: its last sequence number and hash.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ChainHead {
+    pub chain: String,
+    pub seq: i64,
+    pub hash: String,
+}
+
+/// A signed head or checkpoint. The values of a damaged one only help to locate it.
+pub(crate) struct StoredHead {
+    pub head: ChainHead,
+    pub signature: String,
+    pub is_intact: bool,
+}
+
+async fn stored_heads(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<StoredHead>, Error> {
+    let stored = |row: &CheckedRow| StoredHead {
+        head: ChainHead { chain: row.text(0), seq: row.int(1), hash: row.text(2) },
+        signature: row.text(3),
+        is_intact: row.is_intact,
+    };
+    Ok(checked::read(store, "tntt", sql, args).await?.iter().map(stored).collect())
+}
+
+/// Returns the heads of all chains that have entries, ordered by chain.
+pub(crate) async fn heads(store: &Store) -> Result<Vec<StoredHead>, Error> {
+    stored_heads(store, "SELECT chain, seq, hash, signature FROM ledger_head WHERE seq > 0 ORDER BY chain", &[]).await
+}
+
+/// Returns the heads and checkpoints of all chains.
+pub(crate) async fn heads_and_checkpoints(store: &Store) -> Result<Vec<StoredHead>, Error> {
+    let sql =
+        "SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint";
+    stored_heads(store, sql, &[]).await
+}
+
+/// Returns a chain's head, and its checkpoints from `from` up to the first at or after `last`. It is one statement, because a
+/// writer updates both.
+pub(crate) async fn heads_around(store: &Store, chain: &str, from: i64, last: i64) -> Result<Vec<StoredHead>, Error> {
+    let sql = "SELECT chain, seq, hash, signature FROM ledger_head WHERE chain = $1 AND seq >= $2 \
+     UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint WHERE chain = $1 AND seq >= $2 \
+     AND seq <= COALESCE((SELECT MIN(seq) FROM ledger_checkpoint WHERE chain = $1 AND seq >= $3), $3)";
+    stored_heads(store, sql, &[chain.into(), from.into(), last.into()]).await
+}
+
+/// Lists the chains that have a head.
+pub(crate) async fn chains_with_head(store: &Store) -> Result<Vec<String>, Error> {
+    Ok(checked::read(store, "t", "SELECT chain FROM ledger_head", &[]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Lists the router and delivery chains, which hold nearly all rows. Chains of user decisions and views are never archived.
+pub(crate) async fn archivable_chains(store: &Store) -> Result<Vec<String>, Error> {
+    let sql = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%' ORDER BY chain";
+    Ok(store.read(sql, &[]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// The sequence numbers of a chain's last row and of its head. Each is 0 if it is missing.
+pub(crate) struct ChainEnd {
+    pub last_row: i64,
+    pub head: i64,
+}
+
+/// Reads both ends of a chain in one statement.
+pub(crate) async fn chain_end(store: &Store, chain: &str) -> Result<Option<ChainEnd>, Error> {
+    let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
+    let rows = checked::read(store, "nn", sql, &[chain.into()]).await?;
+    Ok(rows.first().map(|row| ChainEnd { last_row: row.int(0), head: row.int(1) }))
+}
+
+/// The head from which a writer continues, or which it writes.
+pub(crate) struct WriterHead {
+    pub seq: i64,
+    pub hash: String,
+    pub signature: String,
+}
+
+fn writer_head(row: &Row) -> WriterHead {
+    WriterHead { seq: row.int(0), hash: row.text(1), signature: row.text(2) }
+}
+
+/// Returns the head of a chain.
+pub(crate) async fn head(store: &Store, chain: &str) -> Result<Option<WriterHead>, Error> {
+    let sql = "SELECT seq, hash, signature FROM ledger_head WHERE chain = $1";
+    Ok(store.read(sql, &[chain.into()]).await?.first().map(writer_head))
+}
+
+/// Locks and returns the head of a chain. For a new chain it creates a placeholder, which the transaction must replace.
+pub(crate) async fn lock_or_create_head(tx: &mut Tx, chain: &str) -> Result<Option<WriterHead>, Error> {
+    let sql = "INSERT INTO ledger_head (chain, seq, hash, signature) VALUES ($1, 0, $2, '') \
+               ON CONFLICT (chain) DO UPDATE SET seq = ledger_head.seq RETURNING seq, hash, signature";
+    Ok(tx.read(sql, &[chain.into(), GENESIS.into()]).await?.first().map(writer_head))
+}
+
+/// Replaces the head of a chain. The transaction fails with a conflict unless the stored head is at `old_seq`.
+pub(crate) async fn move_head(tx: &mut Tx, chain: &str, old_seq: i64, head: &WriterHead) -> Result<(), Error> {
+    let args = [chain.into(), head.seq.into(), head.hash.as_str().into(), head.signature.as_str().into(), old_seq.into()];
+    let sql = "INSERT INTO ledger_head (chain, seq, hash, signature) VALUES ($1, $2, $3, $4) \
+                   ON CONFLICT (chain) DO UPDATE SET seq = excluded.seq, hash = excluded.hash, signature = excluded.signature \
+                   WHERE ledger_head.seq = $5";
+    tx.put_one(sql, args, format!("ledger chain `{chain}` has another writer")).await
+}
+
+/// Stores a signed head as a checkpoint.
+pub(crate) async fn insert_checkpoint(tx: &mut Tx, chain: &str, head: WriterHead, at: i64) -> Result<(), Error> {
+    let args = [chain.into(), head.seq.into(), head.hash.into(), at.into(), head.signature.into()];
+    tx.put("INSERT INTO ledger_checkpoint (chain, seq, hash, at, signature) VALUES ($1, $2, $3, $4, $5)", args).await
+}
+
+/// Copies the stored head of a chain to a checkpoint, if it is still at `seq`.
+pub(crate) async fn copy_head_to_checkpoint(tx: &mut Tx, chain: &str, seq: i64, at: i64) -> Result<(), Error> {
+    // Lock the head, so that a key rotation has either re-signed it already or waits and then finds the checkpoint.
+    tx.put("UPDATE ledger_head SET seq = seq WHERE chain = $1", [chain.into()]).await?;
+    let sql = "INSERT INTO ledger_checkpoint (chain, seq, hash, at, signature) \
+               SELECT chain, seq, hash, CAST($3 AS BIGINT), signature FROM ledger_head WHERE chain = $1 AND seq = $2 ON CONFLICT DO NOTHING";
+    tx.put(sql, [chain.into(), seq.into(), at.into()]).await
+}
+
+/// A row of `ledger_root`.
+pub(crate) struct StoredRoot {
+    pub seq: i64,
+    pub json: String,
+    pub is_intact: bool,
+}
+
+fn stored_root(row: &CheckedRow) -> StoredRoot {
+    StoredRoot { seq: row.int(0), json: row.text(1), is_intact: row.is_intact }
+}
+
+/// Returns all stored roots, oldest first.
+pub(crate) async fn roots(store: &Store) -> Result<Vec<StoredRoot>, Error> {
+    let sql = "SELECT seq, root FROM ledger_root ORDER BY seq";
+    Ok(checked::read_if_exists(store, "ledger_root", "nt", sql, &[]).await?.iter().map(stored_root).collect())
+}
+
+/// Returns the last stored root. Ignores damaged numbers, after which no further root could be stored.
+pub(crate) async fn newest_root(store: &Store) -> Result<Option<StoredRoot>, Error> {
+    let sql = "SELECT seq, root FROM ledger_root WHERE seq < $1 ORDER BY seq DESC LIMIT 1";
+    Ok(checked::read(store, "nt", sql, &[MAX_NUMBER.into()]).await?.first().map(stored_root))
+}
+
+/// Stores a root, unless one with this number exists.
+pub(crate) async fn insert_root(store: &Store, seq: i64, json: String) -> Result<(), Error> {
+    let sql = "INSERT INTO ledger_root (seq, root) VALUES ($1, $2) ON CONFLICT DO NOTHING";
+    store.write(sql, &[seq.into(), json.into()]).await.map(drop)
+}
+
+/// Replaces a stored root, and returns the number of rows changed.
+pub(crate) async fn replace_root(store: &Store, seq: i64, json: String) -> Result<u64, Error> {
+    store.write("UPDATE ledger_root SET root = $2 WHERE seq = $1", &[seq.into(), json.into()]).await
+}
+
+/// Rows of the pack index of one chain: `(id prefix, pack)` to the concatenated id suffixes.
+pub(crate) type PackIndexRows = BTreeMap<(String, i64), String>;
+
+fn pack_index_args(chain: &str, rows: &PackIndexRows) -> Option<[Arg; 2]> {
+    (!rows.is_empty()).then(|| [Arg::rows(rows), chain.into()])
+}
+
+/// Inserts rows into the pack index.
+pub(crate) async fn insert_pack_index(tx: &mut Tx, chain: &str, rows: &PackIndexRows) -> Result<(), Error> {
+    let Some(args) = pack_index_args(chain, rows) else { return Ok(()) };
+    let sql = "INSERT INTO ledger_near (near, seq, chain, tails) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows}";
+    tx.put(sql, args).await
+}
+
+/// Deletes rows from the pack index.
+pub(crate) async fn delete_pack_index(tx: &mut Tx, chain: &str, rows: &PackIndexRows) -> Result<(), Error> {
+    let Some(args) = pack_index_args(chain, rows) else { return Ok(()) };
+    let sql = "DELETE FROM ledger_near WHERE (near, seq, chain) IN \
+                   (SELECT CAST(value ->> 0 AS TEXT), CAST(value ->> 1 AS BIGINT), CAST($2 AS TEXT) FROM {rows})";
+    tx.put(sql, args).await
+}
+
+/// Returns the packs that still exist but lack one of these index rows in the database.
+pub(crate) async fn unindexed_packs(store: &Store, chain: &str, rows: &PackIndexRows) -> Result<Vec<i64>, Error> {
+    let Some(args) = pack_index_args(chain, rows) else { return Ok(Vec::new()) };
+    let sql = "SELECT seq FROM ledger WHERE chain = $2 AND seq IN (SELECT CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE NOT EXISTS \
+                   (SELECT 1 FROM ledger_near n WHERE n.near = value ->> 0 AND n.seq = CAST(value ->> 1 AS BIGINT) AND n.chain = $2 \
+                   AND n.tails = value ->> 2)) ORDER BY seq";
+    Ok(store.read(sql, &args).await?.iter().map(|row| row.int(0)).collect())
+}
+
+/// Returns the packs that are indexed under any of these `(id prefix, id suffix)` pairs.
+pub(crate) async fn find_packs(store: &Store, keys: &[(&str, &str)]) -> Result<Vec<RowLocation>, Error> {
+    // `replace` is the only literal substring search that both databases have.
+    let sql = "SELECT DISTINCT n.chain, n.seq FROM {rows} CROSS JOIN ledger_near n \
+               WHERE n.near = value ->> 0 AND replace(n.tails, value ->> 1, '') <> n.tails";
+    let packs = checked::read_if_exists(store, "ledger_near", "tn", sql, &[Arg::rows(keys)]).await?;
+    Ok(checked::require_intact("ledger_near", packs)?.iter().map(row_location).collect())
+}

@@ -1,0 +1,173 @@
+//! Deliveries to receivers: the tables `receipt` and `owed`, and the dead letters that a trace shows.
+
+use std::{collections::BTreeMap, ops::Range};
+
+use serde_json::{Value, json};
+
+use super::checked;
+use db::{Arg, Error, Slices, Store, Tx};
+use errors::Fault;
+use model::event::DeliveryId;
+
+/// The receipt of one delivery.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Receipt {
+    /// Milliseconds since 1970.
+    pub at: i64,
+    pub delivery: String,
+    /// The receiver's acknowledgement, such as an HTTP status.
+    pub ack: String,
+}
+
+/// Returns a receiver's receipts in a time range, unsorted.
+pub(crate) async fn during(store: &Store, subscription: &str, time: &Range<i64>) -> Result<Vec<Receipt>, Error> {
+    let sql = "SELECT at, delivery_id, receipt FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3";
+    let rows = store.read(sql, &[subscription.into(), time.start.into(), time.end.into()]).await?;
+    Ok(rows.into_iter().map(|row| Receipt { at: row.int(0), delivery: row.text(1), ack: row.text(2) }).collect())
+}
+
+/// Returns whether a receiver has a receipt in `[from, to)`.
+pub(crate) async fn any_during(store: &Store, subscription: &str, from: i64, to: i64) -> Result<bool, Error> {
+    let sql = "SELECT at FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1";
+    Ok(!store.read(sql, &[subscription.into(), from.into(), to.into()]).await?.is_empty())
+}
+
+/// Returns the time of the last of a receiver's first few thousand receipts in `[from, to)`.
+pub(crate) async fn last_time_of_slice(store: &Store, subscription: &str, from: i64, to: i64) -> Result<Option<i64>, Error> {
+    let sql = "SELECT CAST(MAX(at) AS TEXT) FROM (SELECT at FROM receipt WHERE subscription = $1 AND at < $2 \
+                   AND at > CAST($3 AS BIGINT) ORDER BY at LIMIT $4) AS slice";
+    let args: [Arg; 2] = [subscription.into(), to.into()];
+    let mut slices = Slices::new(store, sql, &args).starting_after(&from.saturating_sub(1).to_string());
+    Ok(slices.read().await?.and_then(|row| row.str(0).parse::<i64>().ok()))
+}
+
+/// Returns the id and receipt time of each of these deliveries that has a receipt.
+pub async fn times(store: &Store, deliveries: &[&str]) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT delivery_id, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
+    Ok(store.read(sql, &[Arg::rows(deliveries)]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// The receiver and time of a completed delivery.
+pub(crate) struct CompletedDelivery {
+    pub id: String,
+    pub subscription: String,
+    pub at: i64,
+}
+
+/// Returns any one of these deliveries that has a receipt.
+pub(crate) async fn any_completed(store: &Store, deliveries: &[String]) -> Result<Option<CompletedDelivery>, Error> {
+    let sql = "SELECT delivery_id, subscription, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) LIMIT 1";
+    let rows = checked::require_intact("receipt", checked::read(store, "ttn", sql, &[Arg::rows(deliveries)]).await?)?;
+    Ok(rows.first().map(|row| CompletedDelivery { id: row.text(0), subscription: row.text(1), at: row.int(2) }))
+}
+
+/// Lists the receivers that have receipts, with an error for each damaged name. An unmigrated database lacks the index for
+/// this, so a sample is used there.
+pub(crate) async fn receivers(store: &Store) -> Result<(Vec<String>, Vec<Fault>), Error> {
+    let rows = if store.read_if_exists("ledger_root", "SELECT COUNT(*) FROM ledger_root", &[]).await?.is_empty() {
+        let sql = "SELECT DISTINCT subscription FROM (SELECT subscription FROM receipt LIMIT 1000000) AS sample";
+        checked::read(store, "t", sql, &[]).await?
+    } else {
+        checked::read(store, "t", &checked::distinct_values_sql("receipt", "subscription", "one"), &[]).await?
+    };
+    let (intact, damaged): (Vec<_>, Vec<_>) = rows.into_iter().partition(|row| row.is_intact);
+    Ok((intact.iter().map(|row| row.text(0)).collect(), damaged.iter().map(|row| row.fault("receipt")).collect()))
+}
+
+/// Deletes the receipts of these deliveries.
+pub(crate) async fn delete(tx: &mut Tx, deliveries: Vec<&DeliveryId>) -> Result<(), Error> {
+    tx.put("DELETE FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})", [Arg::rows(deliveries)]).await
+}
+
+/// Inserts a change to each receiver's number of outstanding deliveries.
+pub(crate) async fn add_outstanding(tx: &mut Tx, sums: &BTreeMap<&str, i64>) -> Result<(), Error> {
+    let rows: Value = sums.iter().map(|(subscription, messages)| json!([subscription, messages])).collect();
+    let sql = "INSERT INTO owed (subscription, messages) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows}";
+    tx.put(sql, [(&rows).into()]).await
+}
+
+/// Deletes all changes to the outstanding deliveries, and returns them with their receivers.
+pub(crate) async fn take_outstanding(tx: &mut Tx) -> Result<Vec<(String, i64)>, Error> {
+    let rows = tx.read("DELETE FROM owed RETURNING subscription, messages", &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Deletes the negative outstanding counts of these receivers.
+pub(crate) async fn delete_negative_outstanding(tx: &mut Tx, receivers: &[&String]) -> Result<(), Error> {
+    let sql = "DELETE FROM owed WHERE messages < 0 AND subscription IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[Arg::rows(receivers)]).await.map(drop)
+}
+
+/// Returns the receivers with outstanding deliveries.
+///
+/// # Errors
+/// The database failed.
+pub async fn receivers_with_outstanding(store: &Store) -> Result<Vec<String>, Error> {
+    let rows = store.read("SELECT subscription FROM owed GROUP BY subscription HAVING SUM(messages) > 0", &[]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns whether there are more open records than outstanding deliveries, which means that some date from data format
+/// 1, which did not count them.
+///
+/// # Errors
+/// The database failed.
+pub async fn some_are_uncounted(store: &Store) -> Result<bool, Error> {
+    let sql = "SELECT (SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'open'), \
+               (SELECT COALESCE(CAST(SUM(total) AS BIGINT), 0) FROM (SELECT SUM(messages) AS total FROM owed GROUP BY subscription) AS sums \
+               WHERE total > 0)";
+    Ok(store.read(sql, &[]).await?.first().is_some_and(|row| row.int(0) > row.int(1)))
+}
+
+/// A dead letter as a step in the history of its record.
+pub(crate) struct TracedDeadLetter {
+    pub id: String,
+    pub state: String,
+    pub at: i64,
+    pub stage: String,
+    pub subscription: String,
+    pub system: String,
+    pub dataset: String,
+    pub faults: Value,
+}
+
+/// Returns the dead letters of an event, oldest first.
+pub(crate) async fn dead_letters_of_event(store: &Store, event: &str) -> Result<Vec<TracedDeadLetter>, Error> {
+    let sql = "SELECT id, state, at, stage, subscription, system, dataset, faults FROM dead WHERE event_id = $1 ORDER BY at, id";
+    let rows = checked::require_intact("dead", checked::read(store, "ttnttttt", sql, &[event.into()]).await?)?;
+    let dead_letter = |row: &checked::CheckedRow| TracedDeadLetter {
+        id: row.text(0),
+        state: row.text(1),
+        at: row.int(2),
+        stage: row.text(3),
+        subscription: row.text(4),
+        system: row.text(5),
+        dataset: row.text(6),
+        faults: serde_json::from_str(&row.text(7)).unwrap_or(Value::Null),
+    };
+    Ok(rows.iter().map(dead_letter).collect())
+}
+
+/// Returns the event id of the dead letter with this id or occurrence.
+pub(crate) async fn event_of_dead_letter(store: &Store, id: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT event_id FROM dead WHERE id = $1 UNION SELECT event_id FROM dead WHERE occurrence = $1 LIMIT 1";
+    let rows = checked::require_intact("dead", checked::read(store, "t", sql, &[id.into()]).await?)?;
+    Ok(rows.first().map(|row| row.text(0)))
+}
+
+/// A delivery that has a dead letter.
+pub(crate) struct DeadDelivery {
+    pub event_id: String,
+    pub occurrence: String,
+    pub subscription: String,
+}
+
+/// Lists all deliveries that have a dead letter.
+pub(crate) async fn dead_deliveries(store: &Store) -> Result<Vec<DeadDelivery>, Error> {
+    let rows =
+        checked::read(store, "ttt", "SELECT event_id, occurrence, subscription FROM dead WHERE stage = 'deliver'", &[]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| DeadDelivery { event_id: row.text(0), occurrence: row.text(1), subscription: row.text(2) })
+        .collect())
+}

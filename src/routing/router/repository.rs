@@ -1,0 +1,60 @@
+//! The router's one query that spans the tables of several crates.
+
+use db::{Arg, Error, Row, Store};
+use model::event::Event;
+use versions::latest::WITHOUT_BODY;
+
+/// Something that the database knows about a record of a batch.
+pub(crate) enum StoredState<'a> {
+    /// A router has already counted this occurrence.
+    Counted { occurrence: &'a str },
+    /// The latest version of an object.
+    Latest {
+        object: &'a str,
+        content_key: &'a str,
+        sequence: i64,
+        case_state: &'a str,
+        area: i64,
+        ordinal: i64,
+        /// Whether the version is stored only as a hash, or in a damaged pack.
+        is_hash_only: bool,
+    },
+    /// This partition key has router dead letters, in any state.
+    DeadLetters { key: &'a str },
+}
+
+/// The result of [`batch_states`]. Values are borrowed from it, to avoid a copy for each record.
+pub(crate) struct StoredStates(Vec<Row>);
+
+impl StoredStates {
+    pub fn iter(&self) -> impl Iterator<Item = StoredState<'_>> {
+        self.0.iter().map(|row| match row.str(0) {
+            "o" => StoredState::Counted { occurrence: row.str(1) },
+            tag @ ("f" | "b") => StoredState::Latest {
+                object: row.str(1),
+                content_key: row.str(2),
+                sequence: row.int(3),
+                case_state: row.str(4),
+                area: row.int(5),
+                ordinal: row.int(6),
+                is_hash_only: tag == "b",
+            },
+            _ => StoredState::DeadLetters { key: row.str(1) },
+        })
+    }
+}
+
+/// Looks up the occurrences, objects and partition keys of a batch. Each record comes with its object id.
+pub(crate) async fn batch_states(store: &Store, records: &[(&Event, &str)]) -> Result<StoredStates, Error> {
+    let keys = Arg::rows(records.iter().map(|(event, object)| (&event.occurrence, object, &event.partitionkey)));
+    let sql = format!(
+        "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM {{rows}} CROSS JOIN arrival \
+         WHERE occurrence = value ->> 0 AND state <> 'early' \
+         UNION ALL SELECT CASE WHEN {WITHOUT_BODY} AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, \
+         object_id, said, sequence, state, county, turn FROM {{rows}} CROSS JOIN fence WHERE object_id = value ->> 1 \
+         UNION ALL SELECT 'p', k.name, '', 0, '', 0, 0 FROM (SELECT DISTINCT value ->> 2 AS name FROM {{rows}}) AS k \
+         WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'route' AND subscription = '' \
+         ORDER BY state, place LIMIT 1) IS NOT NULL"
+    );
+    Ok(StoredStates(store.read(&sql, &[keys]).await?))
+}

@@ -1,0 +1,5 @@
+//! All SQL of this crate. Each file owns the tables that its header names.
+
+pub mod facts;
+pub mod objects;
+pub mod partners;

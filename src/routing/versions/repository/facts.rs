@@ -1,0 +1,414 @@
+//! Facts and supervision alerts: the tables `fact`, `fact_link`, `fact_account`, `alert` and `alert_act`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use db::{Arg, Backend, Error, Row, Rows, Store, Tx};
+use model::clock;
+use settings::keys::Keys;
+
+/// The rule-relevant fields and links of one source object, before they are stored.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Fact {
+    pub object_id: String,
+    pub dataset: String,
+    pub system: String,
+    pub subject: String,
+    pub division: String,
+    pub event_id: String,
+    pub sequence: i64,
+    pub deleted: bool,
+    /// The record's day, for a delete or a dataset with a [past](crate::facts::past). Otherwise empty.
+    pub day: String,
+    /// The fields that are kept, as JSON.
+    pub body: Vec<u8>,
+    /// The links to other facts, as kind and value.
+    pub links: Vec<(&'static str, String)>,
+    /// For an account number with hyphens: its hashes with and without them.
+    pub spelling: Option<(String, String)>,
+    /// Whether the object had no earlier version when it was looked up, and so no row or links. If it has one by now, the
+    /// transaction fails with [`Error::Conflict`].
+    pub is_first: bool,
+}
+
+const ADD: &str = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
+     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
+     value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0 FROM {rows} WHERE true";
+const OR_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, \
+     body = excluded.body, division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0";
+const ADD_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 \
+     FROM {rows} WHERE value ->> 1 <> ''";
+const OR_UPDATE_LINKS: &str = "ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
+/// Marks links that an object no longer has as gone. They are kept, because a person it once named is still affected.
+const MARK_LINKS_GONE: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
+     AND object_id || '/' || kind || '/' || value NOT IN \
+     (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
+
+/// Selects the facts linked to the given persons, under any of their keys.
+const LINKED_TO_PERSONS: &str = "SELECT l.object_id FROM (SELECT value ->> 0 AS k FROM {rows} \
+     UNION SELECT r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) n \
+     CROSS JOIN fact_link l WHERE l.kind = 'person' AND l.value = n.k";
+
+/// On PostgreSQL, all transactions lock facts in the byte order of their ids, to avoid deadlocks.
+const LOCK_IN_ORDER: &str = r#"ORDER BY object_id COLLATE "C" FOR NO KEY UPDATE"#;
+
+/// Locks the facts whose ids are in the first column, before statements that would lock them in another order. Does nothing
+/// on SQLite.
+///
+/// # Errors
+/// The database failed.
+pub async fn lock_objects(tx: &mut Tx, objects: Rows) -> Result<(), Error> {
+    if objects.is_empty() || tx.backend() != Backend::Postgres {
+        return Ok(());
+    }
+    tx.put(format!("SELECT 1 FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {{rows}}) {LOCK_IN_ORDER}"), [objects.into()])
+        .await
+}
+
+/// Locks all facts linked to these persons. A caller that changes them in several steps must lock all of them first, or the
+/// overall lock order is lost.
+///
+/// # Errors
+/// The database failed.
+pub async fn lock_for_persons(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
+    if persons.is_empty() || tx.backend() != Backend::Postgres {
+        return Ok(());
+    }
+    tx.put(format!("SELECT 1 FROM fact WHERE object_id IN ({LINKED_TO_PERSONS}) {LOCK_IN_ORDER}"), [persons.into()]).await
+}
+
+/// Marks all facts linked to these persons, under any of their keys, for re-evaluation by the rules.
+///
+/// # Errors
+/// The database failed.
+pub async fn mark_due(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
+    let objects = match tx.backend() {
+        Backend::Sqlite => LINKED_TO_PERSONS.to_owned(),
+        Backend::Postgres => format!("SELECT object_id FROM fact WHERE object_id IN ({LINKED_TO_PERSONS}) {LOCK_IN_ORDER}"),
+    };
+    let sql = format!("UPDATE fact SET due = $2 WHERE object_id IN ({objects})");
+    if persons.is_empty() { Ok(()) } else { tx.put(sql, [persons.into(), clock::millis().into()]).await }
+}
+
+fn fact_rows(keys: &Keys, facts: &[&Fact]) -> Arg {
+    Arg::rows(facts.iter().map(|fact| {
+        let about = (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id);
+        (about, fact.sequence, keys.seal(&fact.body))
+    }))
+}
+
+/// Builds `(object, kind, value)` rows. An object without links gets an empty row, so that its old links are marked as gone.
+fn link_rows(facts: &[&Fact]) -> Arg {
+    let links = facts.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| (&fact.object_id, *kind, value.as_str())));
+    Arg::rows(links.chain(facts.iter().filter(|fact| fact.links.is_empty()).map(|fact| (&fact.object_id, "", ""))))
+}
+
+/// Stores the hashes of account numbers with and without hyphens.
+pub(crate) async fn add_spellings(tx: &mut Tx, spellings: BTreeSet<&(String, String)>) -> Result<(), Error> {
+    let sql =
+        "INSERT INTO fact_account (written, bare) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
+    tx.put(sql, [Arg::rows(spellings)]).await
+}
+
+/// Inserts the facts of objects that have none, with their links.
+pub(crate) async fn insert_facts(tx: &mut Tx, keys: &Keys, facts: &[&Fact], at: i64) -> Result<(), Error> {
+    tx.put(ADD, [fact_rows(keys, facts), at.into()]).await?;
+    tx.put(ADD_LINKS, [link_rows(facts)]).await
+}
+
+/// Inserts or replaces facts and their links.
+pub(crate) async fn upsert_facts(tx: &mut Tx, keys: &Keys, facts: &[&Fact], at: i64) -> Result<(), Error> {
+    tx.put(format!("{ADD} {OR_UPDATE}"), [fact_rows(keys, facts), at.into()]).await?;
+    tx.put(MARK_LINKS_GONE, [link_rows(facts)]).await?;
+    tx.put(format!("{ADD_LINKS} {OR_UPDATE_LINKS}"), [link_rows(facts)]).await
+}
+
+/// Inserts, as gone, the links of versions that were superseded within their batch. An account that an allowance had for some
+/// months did receive payments.
+pub(crate) async fn add_superseded_links(tx: &mut Tx, facts: &[&Fact]) -> Result<(), Error> {
+    let sql = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 1 \
+     FROM {rows} WHERE value ->> 1 <> '' ON CONFLICT DO NOTHING";
+    tx.put(sql, [link_rows(facts)]).await
+}
+
+/// Marks facts as deleted and due. `days` maps each object id to the day of its delete.
+pub(crate) async fn mark_deleted(tx: &mut Tx, days: &BTreeMap<&str, &str>, at: i64) -> Result<(), Error> {
+    let sql = "UPDATE fact SET deleted = 1, due = $2, deleted_on = CASE WHEN deleted = 0 THEN value ->> 1 ELSE deleted_on END \
+                   FROM {rows} WHERE fact.object_id = value ->> 0";
+    tx.put(sql, [Arg::rows(days), at.into()]).await
+}
+
+/// The stored version of a fact.
+pub(crate) struct StoredVersion {
+    pub object_id: String,
+    /// The encrypted fields.
+    pub body: String,
+    pub division: String,
+    pub at: i64,
+    pub is_deleted: bool,
+}
+
+/// Returns the stored facts of these objects.
+pub(crate) async fn stored_versions(tx: &mut Tx, objects: &BTreeSet<&String>) -> Result<Vec<StoredVersion>, Error> {
+    let sql = "SELECT object_id, body, division, at, deleted FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+    let version = |row: &Row| StoredVersion {
+        object_id: row.text(0),
+        body: row.text(1),
+        division: row.text(2),
+        at: row.int(3),
+        is_deleted: row.int(4) != 0,
+    };
+    Ok(tx.read(sql, &[Arg::rows(objects)]).await?.iter().map(version).collect())
+}
+
+/// A link of a fact.
+pub(crate) struct StoredLink {
+    pub object_id: String,
+    pub kind: String,
+    pub value: String,
+}
+
+/// Returns the current links of these objects, with persons resolved to their current keys.
+pub(crate) async fn current_links(tx: &mut Tx, objects: &BTreeSet<&String>) -> Result<Vec<StoredLink>, Error> {
+    let sql = "SELECT l.object_id, l.kind, COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g \
+     CROSS JOIN fact_link l LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.gone = 0";
+    let rows = tx.read(sql, &[Arg::rows(objects)]).await?;
+    Ok(rows.iter().map(|row| StoredLink { object_id: row.text(0), kind: row.text(1), value: row.text(2) }).collect())
+}
+
+// Alerts
+
+/// A finding of a supervision rule. Contains keys and codes but no personal data.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+pub struct Alert {
+    pub id: String,
+    pub rule: String,
+    pub severity: String,
+    /// The responsible division, or the office that the rule names.
+    pub owner: String,
+    pub state: String,
+    pub person_key: String,
+    pub dataset: String,
+    pub system: String,
+    /// The source's own key, as the event has it.
+    pub subject: String,
+    pub division: String,
+    #[serde(skip)]
+    pub object_id: String,
+    pub event_id: String,
+    /// The related events, states and counts that support the finding.
+    pub evidence: Value,
+    /// Money concerned, in fen.
+    pub amount: i64,
+    pub at: i64,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub reason: String,
+}
+
+/// Upserts distinct alerts, each with the due date that applies if it is new, reopened or of another severity.
+pub(crate) async fn upsert_alerts(tx: &mut Tx, alerts: &[(&Alert, String)], at: i64) -> Result<(), Error> {
+    let rows: Vec<Value> = alerts
+        .iter()
+        .map(|(alert, due_on)| {
+            json!([
+                alert.id,
+                alert.rule,
+                alert.severity,
+                alert.owner,
+                alert.person_key,
+                alert.dataset,
+                alert.system,
+                alert.subject,
+                alert.division,
+                alert.object_id,
+                alert.event_id,
+                alert.evidence.to_string(),
+                alert.amount,
+                at,
+                due_on
+            ])
+        })
+        .collect();
+    tx.put(
+        "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, \
+         evidence, amount, at, changed_at, reason, due_on) \
+         SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, 'open', value ->> 4, value ->> 5, value ->> 6, value ->> 7, \
+         value ->> 8, value ->> 9, value ->> 10, value ->> 11, CAST(value ->> 12 AS BIGINT), CAST(value ->> 13 AS BIGINT), \
+         CAST(value ->> 13 AS BIGINT), '', value ->> 14 FROM {rows} WHERE true \
+         ON CONFLICT (id) DO UPDATE SET event_id = excluded.event_id, evidence = excluded.evidence, amount = excluded.amount, \
+         due_on = CASE WHEN alert.severity <> excluded.severity THEN excluded.due_on WHEN alert.state <> 'gone' THEN alert.due_on \
+         WHEN alert.event_id = excluded.event_id AND alert.evidence = excluded.evidence AND EXISTS (SELECT 1 FROM identity_event s \
+           CROSS JOIN identity_event u WHERE (s.person_key = alert.person_key OR s.other_key = alert.person_key) \
+           AND s.kind = 'person.split' AND u.id = s.undone AND alert.changed_at BETWEEN s.at AND u.at) \
+         THEN alert.due_on ELSE excluded.due_on END, \
+         handed = CASE WHEN substr(alert.division, 1, 6) = substr(excluded.division, 1, 6) THEN alert.handed ELSE '' END, \
+         officer = CASE WHEN substr(alert.division, 1, 6) = substr(excluded.division, 1, 6) THEN alert.officer ELSE '' END, \
+         severity = excluded.severity, owner = excluded.owner, division = excluded.division, person_key = excluded.person_key, \
+         state = CASE alert.state WHEN 'gone' THEN 'open' ELSE alert.state END",
+        [Value::Array(rows).to_string().into()],
+    )
+    .await
+}
+
+/// Marks open alerts as `gone`, because their cause has disappeared.
+///
+/// # Errors
+/// The database failed.
+pub async fn mark_alerts_gone(tx: &mut Tx, ids: &[String]) -> Result<(), Error> {
+    if ids.is_empty() {
+        return Ok(());
+    }
+    let rows: Vec<Value> = ids.iter().map(|id| json!([id])).collect();
+    let sql = "UPDATE alert SET state = 'gone', changed_at = $2 WHERE id IN (SELECT value ->> 0 FROM {rows}) \
+               AND COALESCE(state = 'open', FALSE)";
+    tx.execute(sql, &[Value::Array(rows).to_string().into(), clock::millis().into()]).await?;
+    Ok(())
+}
+
+/// The rule id of the router's alert for a record whose ID number does not lead to its person.
+pub const NUMBER_NOT_USED: &str = "number-not-used";
+
+/// Marks these objects' `number-not-used` alerts as `gone` if the latest version did not raise them, or if the person now has
+/// a valid ID number.
+///
+/// # Errors
+/// The database failed.
+pub async fn resolve_unmatched_id_alerts(tx: &mut Tx, objects: Rows) -> Result<(), Error> {
+    if objects.is_empty() {
+        return Ok(());
+    }
+    let sql = "SELECT DISTINCT a.id, a.event_id FROM {rows} CROSS JOIN alert a CROSS JOIN fact f \
+               WHERE a.object_id = value ->> 0 AND COALESCE(a.rule = $2 AND a.state = 'open', FALSE) AND f.object_id = a.object_id \
+               AND (f.deleted = 1 OR f.event_id <> a.event_id OR EXISTS (SELECT 1 FROM person_identifier i \
+               WHERE i.person_key = COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = a.person_key), a.person_key) \
+               AND i.active = 1 AND i.class IN ('strong', 'old')))";
+    let ended = tx.read(sql, &[objects.into(), NUMBER_NOT_USED.into()]).await?;
+    if ended.is_empty() {
+        return Ok(());
+    }
+    // Match the event too, so that an alert which a router raises concurrently stays open.
+    let sql = "UPDATE alert SET state = 'gone', changed_at = $2 FROM {rows} \
+               WHERE alert.id = value ->> 0 AND alert.event_id = value ->> 1 AND alert.state || '' = 'open'";
+    let ended: Rows = ended.iter().map(|row| (row.str(0), row.str(1))).collect();
+    tx.execute(sql, &[ended.into(), clock::millis().into()]).await?;
+    Ok(())
+}
+
+/// The automatic entry in an alert's history when a new cause reopens it.
+pub const NEW_CAUSE: &str = "new-cause";
+
+/// Marks closed alerts that have a new cause as `gone`, so that [`file`](crate::facts::alert::file) reopens them with a new due date. Records this in
+/// their history.
+///
+/// # Errors
+/// The database failed.
+pub async fn prepare_reopening(tx: &mut Tx, ids: Rows) -> Result<(), Error> {
+    if ids.is_empty() {
+        return Ok(());
+    }
+    // Update the alert first, so that only one of two concurrent callers writes the history entry.
+    let sql = "UPDATE alert SET state = 'gone', reason = '', changed_at = $2 \
+               WHERE COALESCE(state = 'closed', FALSE) AND id IN (SELECT value ->> 0 FROM {rows}) RETURNING id";
+    let changed = tx.read(sql, &[ids.into(), clock::millis().into()]).await?;
+    if changed.is_empty() {
+        return Ok(());
+    }
+    let sql = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
+               SELECT id, (SELECT COALESCE(MAX(seq), 0) + 1 FROM alert_act WHERE alert_id = alert.id), changed_at, '', $2, '' \
+               FROM alert WHERE id IN (SELECT value ->> 0 FROM {rows})";
+    let ids: Rows = changed.iter().map(|row| row.str(0)).collect();
+    tx.put(sql, [ids.into(), NEW_CAUSE.into()]).await
+}
+
+/// Which alerts are listed.
+#[derive(Debug, Clone, Default)]
+pub struct AlertFilter {
+    pub rule: Option<String>,
+    pub state: Option<String>,
+    /// A prefix of the division code.
+    pub division: Option<String>,
+    pub limit: i64,
+}
+
+/// Lists the matching alerts, newest first.
+///
+/// # Errors
+/// The database failed.
+pub async fn list_alerts(store: &Store, filter: &AlertFilter) -> Result<Vec<Alert>, Error> {
+    let sql = "SELECT id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, evidence, \
+               amount, at, reason FROM alert WHERE ($1 = '' OR rule = $1) AND ($2 = '' OR state = $2) \
+               AND ($3 = '' OR substr(division, 1, length($3)) = $3) ORDER BY at DESC, id LIMIT $4";
+    let text = |text: &Option<String>| text.clone().unwrap_or_default();
+    let args = [text(&filter.rule).into(), text(&filter.state).into(), text(&filter.division).into(), filter.limit.into()];
+    Ok(store.read(sql, &args).await?.iter().map(read_alert).collect())
+}
+
+fn read_alert(row: &Row) -> Alert {
+    Alert {
+        id: row.text(0),
+        rule: row.text(1),
+        severity: row.text(2),
+        owner: row.text(3),
+        state: row.text(4),
+        person_key: row.text(5),
+        dataset: row.text(6),
+        system: row.text(7),
+        subject: row.text(8),
+        division: row.text(9),
+        object_id: row.text(10),
+        event_id: row.text(11),
+        evidence: serde_json::from_str(&row.text(12)).unwrap_or_default(),
+        amount: row.int(13),
+        at: row.int(14),
+        reason: row.text(15),
+    }
+}
+
+/// The alerts of one rule in one state.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct AlertCount {
+    pub rule: String,
+    pub state: String,
+    pub alerts: i64,
+    /// The total amount, in fen.
+    pub amount: i64,
+}
+
+/// Counts the alerts of each rule and state.
+///
+/// # Errors
+/// The database failed.
+pub async fn alert_counts(store: &Store) -> Result<Vec<AlertCount>, Error> {
+    let sql = "SELECT rule, state, COUNT(*), CAST(SUM(amount) AS BIGINT) FROM alert GROUP BY rule, state ORDER BY rule, state";
+    let rows = store.read_if_exists("alert", sql, &[]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| AlertCount { rule: row.text(0), state: row.text(1), alerts: row.int(2), amount: row.int(3) })
+        .collect())
+}
+
+/// Counts the open alerts per rule, including 0 for rules that had alerts before. Uses a skip scan, so finished alerts are
+/// not read.
+///
+/// # Errors
+/// The database failed.
+pub async fn open_alerts_by_rule(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "WITH RECURSIVE had (state, rule) AS (SELECT column1, (SELECT MIN(rule) FROM alert WHERE state = column1) \
+               FROM (VALUES ('open'), ('closed'), ('suppressed'), ('gone')) AS states UNION ALL \
+               SELECT had.state, (SELECT MIN(a.rule) FROM alert a WHERE a.state = had.state AND a.rule > had.rule) \
+               FROM had WHERE had.rule IS NOT NULL) \
+               SELECT r.rule, (SELECT COUNT(*) FROM alert a WHERE a.state = 'open' AND a.rule = r.rule) \
+               FROM (SELECT DISTINCT rule FROM had WHERE rule IS NOT NULL) r ORDER BY r.rule";
+    Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Counts the open alerts per division.
+///
+/// # Errors
+/// The database failed.
+pub async fn open_alerts_by_division(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
+    let sql = "SELECT division, COUNT(*) FROM alert WHERE state = 'open' GROUP BY division";
+    Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}

@@ -1,0 +1,367 @@
+//! The versions of each object: the tables `fence`, `object_past`, `latest` and `latest_past`.
+//!
+//! `fence` has one row for each object, with the sequence, content key and location of its latest version. `object_past` has
+//! the event ids of earlier versions. `latest` has the packs, and `latest_past` counts their superseded records.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+
+use db::{Arg, Error, Row, Rows, Slices, Store, Tx};
+use model::event::{Event, EventId};
+
+/// The SQL condition for a `fence` row whose latest version is known only by its hash or is in a damaged pack.
+pub const WITHOUT_BODY: &str = "(pack = 0 OR pack IN (SELECT pack FROM latest WHERE records = 0))";
+
+/// The location of a record's latest version: a pack and a slot in it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PackLocation {
+    /// The pack number, or 0 if the version is not stored.
+    pub pack: i64,
+    pub slot: i64,
+}
+
+fn pack_location(row: &Row) -> PackLocation {
+    PackLocation { pack: row.int(0), slot: row.int(1) }
+}
+
+fn pack_numbers(rows: &[Row]) -> Vec<i64> {
+    rows.iter().map(|row| row.int(0)).collect()
+}
+
+fn pack_rows<'a>(packs: impl IntoIterator<Item = &'a i64>) -> Arg {
+    (&packs.into_iter().map(|pack| json!([pack])).collect::<Value>()).into()
+}
+
+fn object_rows<'a>(objects: impl IntoIterator<Item = &'a String>) -> Arg {
+    (&objects.into_iter().map(|object| json!([object])).collect::<Value>()).into()
+}
+
+/// Inserts rows into `fence`. Despite its name, `county` holds the full twelve-digit division code.
+const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state, pack, slot, county, turn) \
+     SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, COALESCE(value ->> 4, ''), \
+     CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT) \
+     FROM {rows} WHERE true";
+
+/// The upsert clause for existing objects. It is omitted for first versions, because PostgreSQL would look up each one again.
+const ON_CONFLICT_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence = excluded.sequence, said = excluded.said, \
+     event_id = excluded.event_id, pack = excluded.pack, slot = excluded.slot, county = excluded.county, turn = excluded.turn, \
+     state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END \
+     WHERE excluded.sequence >= fence.sequence";
+
+/// A version that becomes the latest of its object.
+pub struct NewVersion<'a> {
+    pub object: &'a str,
+    pub event: &'a Event,
+    /// The state of the record's case.
+    pub state: Option<&'a str>,
+    pub location: PackLocation,
+    /// The ordinal among the dead letters of its key, or 0.
+    pub ordinal: i64,
+    /// Whether the object already has a version. If this is wrongly false, the transaction fails with a conflict.
+    pub is_update: bool,
+}
+
+/// The new latest versions of a batch. Add at most one for each object, in the order of the object ids.
+#[derive(Default)]
+pub struct NewVersions {
+    first: Rows,
+    later: Rows,
+}
+
+impl NewVersions {
+    pub fn push(&mut self, version: &NewVersion<'_>) {
+        let NewVersion { object, event, state, location, ordinal, is_update } = version;
+        let rows = if *is_update { &mut self.later } else { &mut self.first };
+        rows.push((
+            object,
+            event.sequence,
+            event.content_key(),
+            &event.id,
+            state,
+            (location.pack, location.slot, event.area(), ordinal),
+        ));
+    }
+
+    /// Stores the versions. An update is ignored if the stored version has a higher sequence.
+    pub async fn store(self, tx: &mut Tx) -> Result<(), Error> {
+        for (rows, or_else) in
+            [(self.first, ""), (self.later, ON_CONFLICT_UPDATE)].into_iter().filter(|(rows, _)| !rows.is_empty())
+        {
+            tx.put(format!("{ADD} {or_else}"), [rows.into()]).await?;
+        }
+        Ok(())
+    }
+}
+
+/// A duplicate of an object's latest version that has a higher sequence.
+pub struct LaterDuplicate<'a> {
+    pub object: &'a str,
+    pub event: &'a Event,
+    /// The ordinal among the dead letters of its key, or 0.
+    pub ordinal: i64,
+}
+
+/// Raises the sequence of the objects whose content is still that of their duplicate.
+pub async fn raise_sequences(tx: &mut Tx, duplicates: &[LaterDuplicate<'_>]) -> Result<(), Error> {
+    let sql = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), event_id = value ->> 3, \
+     turn = CAST(value ->> 4 AS BIGINT) FROM {rows} \
+     WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 2 AND fence.sequence <= CAST(value ->> 1 AS BIGINT)";
+    let rows: Rows = duplicates
+        .iter()
+        .map(|LaterDuplicate { object, event, ordinal }| (object, event.sequence, event.content_key(), &event.id, ordinal))
+        .collect();
+    if rows.is_empty() { Ok(()) } else { tx.put(sql, [rows.into()]).await }
+}
+
+/// Given a sequence for each object, returns the objects whose latest version has a higher one.
+pub async fn with_higher_sequence(tx: &mut Tx, sequences: &BTreeMap<&str, i64>) -> Result<BTreeSet<String>, Error> {
+    let sql =
+        "SELECT object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 AND sequence > CAST(value ->> 1 AS BIGINT)";
+    Ok(tx.read(sql, &[Arg::rows(sequences)]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Copies the current versions of these objects to their history.
+pub async fn copy_current_to_history(tx: &mut Tx, objects: &BTreeSet<&str>) -> Result<(), Error> {
+    let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT fence.object_id, fence.event_id, fence.sequence \
+               FROM {rows} JOIN fence ON fence.object_id = value ->> 0 WHERE true ON CONFLICT DO NOTHING";
+    tx.put(sql, [Arg::rows(objects)]).await
+}
+
+/// Adds versions to the history. The map gives the sequence of each `(object id, event id)`.
+pub async fn add_to_history(tx: &mut Tx, versions: &BTreeMap<(&str, &str), i64>) -> Result<(), Error> {
+    let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT) \
+               FROM {rows} WHERE true ON CONFLICT DO NOTHING";
+    tx.put(sql, [Arg::rows(versions)]).await
+}
+
+/// Given a sequence for each object, returns the highest lower sequence in its history, if there is one.
+pub async fn previous_sequences(store: &Store, sequences: &[(&String, i64)]) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT object_id, MAX(sequence) FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 \
+                       AND sequence < CAST(value ->> 1 AS BIGINT) GROUP BY object_id";
+    Ok(store.read(sql, &[Arg::rows(sequences)]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Returns the ids of those events that are in the history of their object.
+pub async fn events_in_history(store: &Store, versions: &[(&String, &EventId)]) -> Result<BTreeSet<String>, Error> {
+    let sql = "SELECT event_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 AND event_id = value ->> 1";
+    Ok(store.read(sql, &[Arg::rows(versions)]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Maps every current and past event id of these objects to its object id.
+pub async fn objects_by_event(store: &Store, objects: &[String]) -> Result<BTreeMap<String, String>, Error> {
+    if objects.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let sql = "SELECT event_id, object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 \
+     UNION ALL SELECT event_id, object_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0";
+    Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| (row.text(0), row.text(1))).collect())
+}
+
+/// Returns the objects that have a stored latest version, sorted by id.
+///
+/// # Errors
+/// The database failed.
+pub async fn kept(store: &Store, objects: &BTreeSet<String>) -> Result<Vec<String>, Error> {
+    let sql = "SELECT object_id FROM fence WHERE pack > 0 AND object_id IN (SELECT value ->> 0 FROM {rows})";
+    let mut kept: Vec<String> = store.read(sql, &[object_rows(objects)]).await?.iter().map(|row| row.text(0)).collect();
+    kept.sort_unstable();
+    Ok(kept)
+}
+
+/// Counts the objects known only by their hash, because they predate the storage of versions.
+///
+/// # Errors
+/// The database failed.
+pub async fn count_hash_only(store: &Store) -> Result<i64, Error> {
+    let sql = "SELECT MAX(object_id), COUNT(CASE WHEN pack = 0 AND slot = 0 AND said NOT LIKE 'delete:%' THEN 1 END) \
+               FROM (SELECT object_id, pack, slot, said FROM fence WHERE object_id > $1 ORDER BY object_id LIMIT $2) AS slice";
+    Slices::new(store, sql, &[]).sum().await
+}
+
+/// Returns the locations of these objects' stored latest versions, in storage order.
+pub(crate) async fn locations(store: &Store, objects: &[String]) -> Result<Vec<PackLocation>, Error> {
+    let sql = "SELECT pack, slot FROM fence WHERE pack > 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY pack, slot";
+    Ok(store.read(sql, &[object_rows(objects)]).await?.iter().map(pack_location).collect())
+}
+
+/// Returns the slots of a pack whose records are still the latest version of their object.
+pub(crate) async fn current_slots(store: &Store, pack: i64, records: &[(i64, Event)]) -> Result<BTreeSet<i64>, Error> {
+    let candidates: Value = records.iter().map(|(slot, event)| json!([event.object_id(), slot])).collect();
+    let sql =
+        "SELECT slot FROM {rows} JOIN fence ON object_id = value ->> 0 AND slot = CAST(value ->> 1 AS BIGINT) WHERE pack = $2";
+    Ok(store.read(sql, &[(&candidates).into(), pack.into()]).await?.iter().map(|row| row.int(0)).collect())
+}
+
+/// Returns the ids and pack numbers of the next objects after the id `after`.
+pub(crate) async fn packs_of_objects_after(store: &Store, after: &str, limit: i64) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT object_id, pack FROM fence WHERE object_id > $1 ORDER BY object_id LIMIT $2";
+    Ok(store.read(sql, &[after.into(), limit.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Matches the `fence` rows that point to the locations in `{rows}`.
+const AT_LOCATION: &str = "object_id = value ->> 0 AND pack = CAST(value ->> 1 AS BIGINT) AND slot = CAST(value ->> 2 AS BIGINT)";
+
+/// Returns those of the locations to which their object still points.
+pub(crate) async fn current_locations(tx: &mut Tx, records: &[&(String, PackLocation)]) -> Result<BTreeSet<PackLocation>, Error> {
+    let candidates: Value = records.iter().map(|(object, location)| json!([object, location.pack, location.slot])).collect();
+    let sql = format!("SELECT pack, slot FROM {{rows}} JOIN fence ON {AT_LOCATION}");
+    Ok(tx.read(&sql, &[(&candidates).into()]).await?.iter().map(pack_location).collect())
+}
+
+/// A latest version that compaction copied to another pack.
+pub(crate) struct Relocation<'a> {
+    pub object: &'a str,
+    pub old: PackLocation,
+    pub new: PackLocation,
+}
+
+fn relocation_rows(moved: &[Relocation<'_>]) -> Arg {
+    (&moved
+        .iter()
+        .map(|Relocation { object, old, new }| json!([object, old.pack, old.slot, new.pack, new.slot]))
+        .collect::<Value>())
+        .into()
+}
+
+/// Points the objects that still have their old location to the new one, and returns their number.
+pub(crate) async fn relocate(tx: &mut Tx, moved: &[Relocation<'_>]) -> Result<u64, Error> {
+    let sql = format!(
+        "UPDATE fence SET pack = CAST(value ->> 3 AS BIGINT), slot = CAST(value ->> 4 AS BIGINT) FROM {{rows}} WHERE {AT_LOCATION}"
+    );
+    tx.execute(&sql, &[relocation_rows(moved)]).await
+}
+
+/// Counts the copies to which their object does not point as superseded in their new pack.
+pub(crate) async fn count_unused_copies(tx: &mut Tx, moved: &[Relocation<'_>]) -> Result<(), Error> {
+    let sql = "INSERT INTO latest_past (pack, records) SELECT CAST(value ->> 3 AS BIGINT), COUNT(*) FROM {rows} WHERE NOT EXISTS \
+               (SELECT 1 FROM fence WHERE object_id = value ->> 0 AND pack = CAST(value ->> 3 AS BIGINT)) GROUP BY 1";
+    tx.execute(sql, &[relocation_rows(moved)]).await.map(drop)
+}
+
+/// A pack as it is stored.
+pub(crate) struct StoredPack {
+    pub number: i64,
+    /// The compressed and encrypted records.
+    pub body: String,
+}
+
+fn stored_packs(rows: Vec<Row>) -> Vec<StoredPack> {
+    rows.into_iter().map(|row| StoredPack { number: row.int(0), body: row.text(1) }).collect()
+}
+
+/// Inserts a pack with this number of records.
+pub(crate) async fn insert_pack(tx: &mut Tx, pack: StoredPack, records: i64) -> Result<(), Error> {
+    tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", [pack.number.into(), records.into(), pack.body.into()])
+        .await
+}
+
+/// Inserts a pack with a record count of 0, which marks it as damaged.
+pub(crate) async fn insert_damaged_pack(tx: &mut Tx, pack: StoredPack) -> Result<(), Error> {
+    tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, 0, $2)", [pack.number.into(), pack.body.into()]).await
+}
+
+/// Returns those of the packs that exist, in order.
+pub(crate) async fn packs(store: &Store, numbers: &[i64]) -> Result<Vec<StoredPack>, Error> {
+    let sql = "SELECT pack, body FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY pack";
+    Ok(stored_packs(store.read(sql, &[pack_rows(numbers)]).await?))
+}
+
+/// Returns the first pack in `(after, last]`.
+pub(crate) async fn next_pack(store: &Store, after: i64, last: i64) -> Result<Option<StoredPack>, Error> {
+    let sql = "SELECT pack, body FROM latest WHERE pack > $1 AND pack <= $2 ORDER BY pack LIMIT 1";
+    Ok(stored_packs(store.read(sql, &[after.into(), last.into()]).await?).pop())
+}
+
+/// Returns the newest pack number, or 0 if there is none.
+///
+/// # Errors
+/// The database failed.
+pub async fn last_pack(store: &Store) -> Result<i64, Error> {
+    Ok(store.read("SELECT COALESCE(MAX(pack), 0) FROM latest", &[]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// Returns the first packs that have fewer than `records` records and are not damaged.
+pub(crate) async fn small_packs(tx: &mut Tx, records: i64, limit: i64) -> Result<Vec<i64>, Error> {
+    let sql = "SELECT pack FROM latest WHERE records > 0 AND records < $1 ORDER BY pack LIMIT $2";
+    Ok(pack_numbers(&tx.read(sql, &[records.into(), limit.into()]).await?))
+}
+
+/// Deletes these packs and returns them.
+pub(crate) async fn take_packs(tx: &mut Tx, numbers: &BTreeSet<i64>) -> Result<Vec<StoredPack>, Error> {
+    let sql = "DELETE FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) RETURNING pack, body";
+    Ok(stored_packs(tx.read(sql, &[pack_rows(numbers)]).await?))
+}
+
+/// Marks a pack as damaged, keeping its body.
+///
+/// # Errors
+/// The database failed.
+pub async fn mark_damaged(store: &Store, pack: i64) -> Result<(), Error> {
+    store.write("UPDATE latest SET records = 0 WHERE pack = $1", &[pack.into()]).await.map(drop)
+}
+
+/// Lists the damaged packs.
+pub(crate) async fn damaged_packs(store: &Store) -> Result<BTreeSet<i64>, Error> {
+    Ok(store.read("SELECT pack FROM latest WHERE records = 0", &[]).await?.iter().map(|row| row.int(0)).collect())
+}
+
+/// Deletes these packs, unless a backfill has begun to read packs.
+pub(crate) async fn delete_packs_unless_backfilling(tx: &mut Tx, numbers: &BTreeSet<i64>) -> Result<(), Error> {
+    let sql = "DELETE FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) \
+                       AND NOT EXISTS (SELECT 1 FROM backfill WHERE state = 'open' AND last > 0)";
+    tx.execute(sql, &[pack_rows(numbers)]).await.map(drop)
+}
+
+/// Counts these objects' current versions as superseded, for compaction.
+///
+/// # Errors
+/// The database failed.
+pub async fn mark_superseded(tx: &mut Tx, objects: &BTreeSet<&str>) -> Result<(), Error> {
+    let sql = "INSERT INTO latest_past (pack, records) SELECT fence.pack, COUNT(*) FROM {rows} JOIN fence ON fence.object_id = value ->> 0 \
+               WHERE fence.pack > 0 GROUP BY fence.pack";
+    tx.put(sql, [Arg::rows(objects)]).await
+}
+
+/// Returns the packs that are half superseded, or partly superseded and numbered below `old`, newest first.
+pub(crate) async fn packs_to_compact(store: &Store, old: i64) -> Result<Vec<i64>, Error> {
+    // A deleted pack may still have a `latest_past` row, which is cleaned up in the same way.
+    let sql = "SELECT p.pack FROM (SELECT pack, SUM(records) AS gone FROM latest_past GROUP BY pack) p \
+                   LEFT JOIN latest l ON l.pack = p.pack WHERE p.gone * 2 >= COALESCE(l.records, 0) OR p.pack < $1 ORDER BY p.pack DESC";
+    Ok(pack_numbers(&store.read(sql, &[old.into()]).await?))
+}
+
+/// Merges each pack's `latest_past` rows into one, which keeps that table small.
+pub(crate) async fn merge_superseded_counts(store: &Store) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    lock_packs(&mut tx).await?;
+    let sql = "DELETE FROM latest_past WHERE pack IN (SELECT pack FROM latest_past GROUP BY pack HAVING COUNT(*) > 1) \
+               RETURNING pack, records";
+    let mut past: BTreeMap<i64, i64> = BTreeMap::new();
+    for row in tx.read(sql, &[]).await? {
+        *past.entry(row.int(0)).or_default() += row.int(1);
+    }
+    let sql =
+        "INSERT INTO latest_past (pack, records) SELECT CAST(value ->> 0 AS BIGINT), CAST(value ->> 1 AS BIGINT) FROM {rows}";
+    tx.execute(sql, &[Arg::rows(past)]).await?;
+    tx.commit().await
+}
+
+/// Deletes the counts of superseded records of these packs.
+pub(crate) async fn delete_superseded_counts(tx: &mut Tx, numbers: &BTreeSet<i64>) -> Result<(), Error> {
+    let sql = "DELETE FROM latest_past WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows})";
+    tx.execute(sql, &[pack_rows(numbers)]).await.map(drop)
+}
+
+/// Takes the lock that serializes compaction with the start of a scan over all packs.
+///
+/// # Errors
+/// The database failed.
+pub async fn lock_packs(tx: &mut Tx) -> Result<(), Error> {
+    tx.execute("UPDATE backfill SET at = at + 1 WHERE id = ''", &[]).await.map(drop)
+}
+
+/// Returns whether a backfill is open.
+pub(crate) async fn has_open_backfill(tx: &mut Tx) -> Result<bool, Error> {
+    Ok(!tx.read("SELECT id FROM backfill WHERE state = 'open' LIMIT 1", &[]).await?.is_empty())
+}
