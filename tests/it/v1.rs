@@ -5,7 +5,13 @@ use std::{
     collections::HashMap,
     path::{Path, PathBuf},
     process::Command,
+    sync::Arc,
 };
+
+use ledger::{Kind, archive, page, trace, verify};
+use model::{clock, event::IdScheme};
+use settings::keys::Keys;
+use tokio_util::sync::CancellationToken;
 
 use crate::{
     demo::lake,
@@ -61,6 +67,46 @@ async fn killed_hub_of_the_first_release_resumes() {
     let dead_letters = program::json(&data, &["dead", "list", "-o", "json"]);
     let id = dead_letters[0]["id"].as_str().unwrap_or_else(|| panic!("{dead_letters}"));
     expect(0, &["dead", "show", id, "--data", folder]);
+}
+
+/// The fixture's ids are hashes without a locality prefix, so each of them needs its own row in the pack index.
+#[tokio::test(flavor = "multi_thread")]
+async fn migrated_database_packs_large_batches() {
+    let dir = tempfile::tempdir().unwrap();
+    let data = unpacked(dir.path());
+    let folder = data.to_str().unwrap();
+    // About 700 records are still unread.
+    expect(0, &["demo", "--persons", "400", "--seed", "7", "--once", "--data", folder]);
+    let keys = Keys::load(&data.join("keys.toml")).unwrap();
+    assert_eq!(keys.ids, IdScheme::Hashed);
+    let store = db::Store::open(&settings::sqlite::url(&data.join("hub.db"))).await.unwrap();
+    let store = store.with_archive(Arc::new(archive::Folder(data.join("archive"))));
+    let count = async |sql: &str| store.read(sql, &[]).await.unwrap()[0].int(0);
+
+    let packs = store.read("SELECT chain, seq FROM ledger WHERE kind = 'pack' AND chain LIKE 'router.%'", &[]).await.unwrap();
+    let pack = packs.first().expect("the router packed a batch");
+    let entries = page::before(&store, pack.str(0), pack.int(1) + 1, 1).await.unwrap();
+    let received = entries.iter().find(|entry| entry.is(Kind::Received)).unwrap();
+    assert!(count("SELECT COUNT(*) FROM ledger_near").await > 0);
+    let body = received.body_json();
+    for id in [received.event_id.as_str(), body["occurrence"].as_str().unwrap()] {
+        let steps = program::json(&data, &["trace", id, "-o", "json"]);
+        assert!(steps.to_string().contains(&format!("\"{}\"", received.proof())), "{id}: {steps}");
+    }
+    let books = program::books(&data);
+    assert!(books.values().all(|line| line["gap"] == 0 && line["in_flight"] == 0), "{books:?}");
+    let verified = expect(0, &["ledger", "verify", "--data", folder]).stdout;
+    assert!(verified.contains(" 0 faults"), "{verified}");
+
+    // The archive takes the unpacked rows of format 1 and the packs alike.
+    let later = clock::millis() + 90 * clock::DAY_MS;
+    assert!(Box::pin(archive::close::close(&store, &keys, later, &CancellationToken::new())).await.unwrap() > 0);
+    assert_eq!(count("SELECT COUNT(*) FROM ledger WHERE kind = 'pack'").await, 0);
+    assert_eq!(count("SELECT COUNT(*) FROM ledger_near").await, 0);
+    let steps = Box::pin(trace::trace(&store, &received.event_id)).await.unwrap();
+    assert!(steps.iter().any(|step| step.proof == received.proof()), "{steps:?}");
+    let report = Box::pin(verify::verify_by(&store, &keys.signers())).await.unwrap();
+    assert!(report.faults.is_empty(), "{report:?}");
 }
 
 /// The replay must migrate before it queries the table of running processes.

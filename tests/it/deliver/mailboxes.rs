@@ -9,7 +9,7 @@ use std::{
 
 use db::{Backend, Store};
 use dispatcher::mailbox::{self, Acknowledged, Mailbox, Mailboxes};
-use model::event::{Delivery, DeliveryId, IdScheme, Outcome, Target};
+use model::event::{Delivery, DeliveryId, Outcome, Target};
 use serde_json::json;
 use settings::keys::Keys;
 use versions::copies::DeliveryTable;
@@ -123,16 +123,6 @@ async fn large_batch_is_stored_in_packs_and_read_back_unchanged() {
             assert_eq!(i64::try_from(left.len()).unwrap(), boxes.waiting(&partner).await.unwrap());
         }
         assert_eq!(bodies(&store, &partner).await.concat(), "");
-    }
-}
-
-#[tokio::test]
-async fn legacy_id_scheme_writes_entries_that_the_released_version_reads() {
-    for (store, _dir) in stores().await {
-        let ((partner, batch), keys) = (new_partner(70), Keys { ids: IdScheme::Hashed, ..Keys::dry_run() });
-        Mailboxes::new(store.clone(), keys.clone()).append(&partner, &batch, 1_000).await.unwrap().unwrap();
-        let opened = bodies(&store, &partner).await.into_iter().map(|body| keys.open(&body).unwrap());
-        assert!(opened.eq(batch.iter().map(|delivery| delivery.event.to_bytes())));
     }
 }
 
