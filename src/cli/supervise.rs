@@ -146,7 +146,7 @@ async fn list(global: &Global, format: output::Format) -> anyhow::Result<()> {
     let counted = counts(global, &rules).await;
     let counts = counted.as_deref().unwrap_or_default();
     let count = |rule: &str, state: &str| {
-        counts.iter().filter(|(of, is, ..)| of == rule && is == state).map(|(_, _, count, _)| *count).sum::<i64>()
+        counts.iter().filter(|count| count.rule == rule && count.state == state).map(|count| count.alerts).sum::<i64>()
     };
     if format.is_json() {
         let rules = rules.iter().map(|rule| {
@@ -175,7 +175,7 @@ async fn list(global: &Global, format: output::Format) -> anyhow::Result<()> {
 }
 
 /// Returns [`alert::counts`], or nothing if there is no database yet. Warns about open alerts of removed rules.
-async fn counts(global: &Global, rules: &[Rule]) -> anyhow::Result<Vec<(String, String, i64, i64)>> {
+async fn counts(global: &Global, rules: &[Rule]) -> anyhow::Result<Vec<alert::AlertCount>> {
     let store = match global.store().await {
         Ok((_, store)) => store,
         Err(error) if error.downcast_ref::<Fault>().is_some_and(|fault| fault.code == output::NO_STORE) => return Ok(Vec::new()),

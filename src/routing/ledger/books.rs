@@ -168,7 +168,7 @@ fn confirmed(mut line: BalanceRow, previous: &[BalanceRow]) -> BalanceRow {
 /// Returns the number of records on the bus that no router has counted, as last sampled by a running hub. Includes those that
 /// a silent router may hold until the bus redelivers them.
 pub async fn waiting(store: &Store) -> Result<u64, Error> {
-    let queued = u64::try_from(repository::books::queued_records(store).await?).unwrap_or(0);
+    let queued = db::repository::queued_records(store).await?;
     // A database that has not been migrated yet lacks this table.
     let unreported: u64 = process::list(store).await.unwrap_or_default().iter().map(Process::unreported_records).sum();
     Ok(queued + unreported)

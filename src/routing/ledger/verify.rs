@@ -213,7 +213,7 @@ mod tests {
     use settings::keys::Keys;
 
     use super::*;
-    use crate::actor::Actor;
+    use crate::{actor::Actor, root::Root};
 
     /// None of these may cause a panic, in verification or in `ledger root`.
     #[tokio::test]
@@ -242,7 +242,7 @@ mod tests {
                 faults.iter().any(|fault| fault.code == code && fault.to_string().contains(location)),
                 "{change}: {faults:?}"
             );
-            assert_eq!(root::Root::take(&store, &keys).await.unwrap().1.len(), usize::from(is_head), "{change}");
+            assert_eq!(Root::take(&store, &keys).await.unwrap().1.len(), usize::from(is_head), "{change}");
         }
     }
 }

@@ -9,7 +9,7 @@ use rustc_hash::{FxHashMap, FxHashSet, FxHasher};
 use time::Date;
 use tokio_util::sync::CancellationToken;
 
-use super::{Item, NO_AGREEMENT, RouteOutcome, Router, dedup::blocked_outcome, supervise, withdraw::Holdings};
+use super::{Item, NO_AGREEMENT, ReceiverCopy, RouteOutcome, Router, dedup::blocked_outcome, supervise, withdraw::Holdings};
 use bus::{
     Bus, Message,
     send::{self, Ordered, PublishOutcome, Rounds},
@@ -17,20 +17,9 @@ use bus::{
 use errors::Fault;
 use model::{
     agreements::Outgoing,
-    event::{DeliveryId, PartitionKey, SubscriptionId},
+    event::{DeliveryId, PartitionKey},
 };
 use telemetry::trace;
-
-/// One receiver's copy of a record, with the agreement and purpose that allow it.
-#[derive(Debug, Clone)]
-pub(crate) struct ReceiverCopy {
-    pub subscription: SubscriptionId,
-    pub agreement: String,
-    pub purpose: String,
-    pub delivery: DeliveryId,
-    /// Whether its `subject` is a pseudonym.
-    pub is_opaque: bool,
-}
 
 /// Determines the receivers of every open record and returns their messages in order. A record without any receiver is
 /// parked, and blocks later records with its key in this and following batches.
@@ -92,7 +81,8 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
 /// first.
 pub(crate) async fn publish(
     bus: &dyn Bus,
-    (items, withdrawals): (&mut [Item], &mut Vec<Item>),
+    items: &mut [Item],
+    withdrawals: &mut Vec<Item>,
     mut messages: Vec<Ordered>,
     cancel: &CancellationToken,
 ) -> bool {

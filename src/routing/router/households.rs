@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::{Item, RouteOutcome, resolve_persons::ResolveMode};
+use super::{Item, ResolveMode, RouteOutcome};
 use db::Error;
 use identity::index::{Family, FamilyRef, PersonIndex};
 use model::event::{Event, PersonKey};

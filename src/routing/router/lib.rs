@@ -30,6 +30,7 @@ mod withdraw;
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use ::versions::facts::Fact;
@@ -42,7 +43,7 @@ use model::{
     agreements::Agreements,
     cases,
     china::keyed_hash::KeyedHash,
-    event::{DeliveryId, Disposition, Event},
+    event::{DeliveryId, Disposition, Event, SubscriptionId},
     schema::SchemaRegistry,
 };
 use poison::probe::ProbeCommand;
@@ -73,8 +74,8 @@ pub struct Router {
 
 impl Router {
     /// Consumes `records.<n>` until cancelled, and recreates the consumer after a failure.
-    pub async fn run(self: Arc<Self>, partition: u16, cancel: CancellationToken) {
-        partition::run(self, partition, cancel).await;
+    pub fn run(self: Arc<Self>, partition: u16, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(partition::run(self, partition, cancel))
     }
 
     /// Fills the current person keys into previously routed records. Returns each record with the keys of the persons that it
@@ -85,16 +86,29 @@ impl Router {
     pub async fn with_persons(&self, events: Vec<Event>) -> Result<Vec<(Event, Vec<String>)>, db::Error> {
         let nothing = bytes::Bytes::new();
         let mut items: Vec<Item> = events.into_iter().map(|event| Item::new(event, &nothing, RouteOutcome::Open)).collect();
-        resolve_persons::resolve(
-            (&mut items, resolve_persons::ResolveMode::Known),
-            &self.registry,
-            self.index.as_ref(),
-            &self.hash,
-        )
-        .await?;
+        resolve_persons::resolve(&mut items, ResolveMode::Known, &self.registry, self.index.as_ref(), &self.hash).await?;
         let subjects: Vec<_> = items.iter().map(|item| item.subjects().cloned().collect()).collect();
         Ok(items.into_iter().map(|item| item.event).zip(subjects).collect())
     }
+}
+
+/// Whether records are new to the person index, or only need their keys looked up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ResolveMode {
+    New,
+    /// The records were routed before, so the index is only queried.
+    Known,
+}
+
+/// One receiver's copy of a record, with the agreement and purpose that allow it.
+#[derive(Debug, Clone)]
+pub(crate) struct ReceiverCopy {
+    pub subscription: SubscriptionId,
+    pub agreement: String,
+    pub purpose: String,
+    pub delivery: DeliveryId,
+    /// Whether its `subject` is a pseudonym.
+    pub is_opaque: bool,
 }
 
 /// The routing outcome of one record.
@@ -109,7 +123,7 @@ pub(crate) enum RouteOutcome {
         later: bool,
     },
     Superseded,
-    Dispatched(Vec<dispatch::ReceiverCopy>),
+    Dispatched(Vec<ReceiverCopy>),
     Rejected(Vec<Fault>),
     Parked(Fault),
 }
@@ -198,7 +212,7 @@ impl Item {
         }
     }
 
-    fn copies(&self) -> &[dispatch::ReceiverCopy] {
+    fn copies(&self) -> &[ReceiverCopy] {
         if let RouteOutcome::Dispatched(copies) = &self.outcome { copies } else { &[] }
     }
 }

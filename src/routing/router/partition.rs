@@ -7,8 +7,8 @@ use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    Item, RouteOutcome, Router, check::check, commit::commit, dedup, dispatch, metrics, removed_id_numbers, resolve_persons,
-    reused_keys, withdraw,
+    Item, ResolveMode, RouteOutcome, Router, check::check, commit::commit, dedup, dispatch, metrics, removed_id_numbers,
+    resolve_persons, reused_keys, withdraw,
 };
 use bus::{Queue, Received, Settle, Tag, batcher::Batcher};
 use db::Error;
@@ -116,19 +116,13 @@ async fn route(
     state.warn_if_future_dated(&items);
     drop(state);
     let lookup = late::LookupPoint::now(&router.store).await?;
-    resolve_persons::resolve(
-        (&mut items, resolve_persons::ResolveMode::New),
-        &router.registry,
-        router.index.as_ref(),
-        &router.hash,
-    )
-    .await?;
+    resolve_persons::resolve(&mut items, ResolveMode::New, &router.registry, router.index.as_ref(), &router.hash).await?;
     removed_id_numbers::report_removed(router, &items).await?;
     reused_keys::flag(router, &mut items).await?;
     let today = clock::today();
     let mut holdings = withdraw::load_holdings(router, &items, today).await?;
     let messages = dispatch::dispatch(&mut items, router, &mut holdings, today);
-    if !dispatch::publish(router.bus.as_ref(), (&mut items, &mut holdings.made), messages, cancel).await {
+    if !dispatch::publish(router.bus.as_ref(), &mut items, &mut holdings.made, messages, cancel).await {
         return Err(Error::Unreachable("stopped before the bus confirmed the deliveries".to_owned()));
     }
     // Withdrawals are committed and counted like records, but have no bus message to acknowledge.

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{Item, RouteOutcome, households, unmatched_id_alert};
+use super::{Item, ResolveMode, RouteOutcome, households, unmatched_id_alert};
 use db::Error;
 use identity::index::{PersonIndex, PersonQuery};
 use model::{
@@ -18,17 +18,10 @@ const PROXIES: [&str; 3] = ["agent_key", "guardian_key", "signer_key"];
 /// because a compatible schema version cannot change `x-person`.
 const DOCUMENT: &str = "document_id_number";
 
-/// Whether records are new to the person index, or only need their keys looked up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ResolveMode {
-    New,
-    /// The records were routed before, so the index is only queried.
-    Known,
-}
-
 /// Fills the person keys into all open records. The keys are committed when this returns.
 pub(crate) async fn resolve(
-    (items, mode): (&mut [Item], ResolveMode),
+    items: &mut [Item],
+    mode: ResolveMode,
     registry: &SchemaRegistry,
     index: &dyn PersonIndex,
     hash: &KeyedHash,
@@ -37,14 +30,15 @@ pub(crate) async fn resolve(
     let is_new = |item: &Item| mode == ResolveMode::New && item.event.backfill.is_none();
     let (mut new, mut known): (Vec<&mut Item>, Vec<&mut Item>) =
         items.iter_mut().filter(|item| matches!(item.outcome, RouteOutcome::Open)).partition(|item| is_new(item));
-    persons((&mut new, ResolveMode::New), registry, index, hash).await?;
-    persons((&mut known, ResolveMode::Known), registry, index, hash).await?;
+    persons(&mut new, ResolveMode::New, registry, index, hash).await?;
+    persons(&mut known, ResolveMode::Known, registry, index, hash).await?;
     new.into_iter().chain(known).for_each(unmatched_id_alert::check_cremation);
     households::fill(items, mode, index).await
 }
 
 async fn persons(
-    (items, mode): (&mut [&mut Item], ResolveMode),
+    items: &mut [&mut Item],
+    mode: ResolveMode,
     registry: &SchemaRegistry,
     index: &dyn PersonIndex,
     hash: &KeyedHash,

@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 use serde_json::json;
 use time::Date;
 
-use super::{Item, RouteOutcome, Router, dispatch, previous_versions::STEP};
+use super::{Item, ReceiverCopy, RouteOutcome, Router, previous_versions::STEP};
 use db::Error;
 use errors::Fault;
 use ledger::holders::{self, Holder, Holders};
@@ -260,7 +260,7 @@ fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holde
 
 /// Wraps a withdrawal as a dispatched item, so that it appears in reconciliation and the ledger.
 fn withdrawal_item(event: Event, copy: &Outgoing, holder: &Holder) -> Item {
-    let to = dispatch::ReceiverCopy {
+    let to = ReceiverCopy {
         subscription: copy.subscription.clone(),
         agreement: copy.agreement.clone(),
         purpose: copy.purpose.clone(),

@@ -437,7 +437,10 @@ async fn a_suppressed_alert_keeps_its_reason_and_stays_suppressed() {
     world.ingest("hotline", "complaint", "c", &[], complaint).await;
     assert!(world.open().await.is_empty());
     assert_eq!(suppress("none", "no such alert").await.unwrap_err().code, super::NO_ALERT);
-    assert_eq!(alert::counts(&world.store).await.unwrap(), [("R10".to_owned(), "suppressed".to_owned(), 1, 0)]);
+    assert_eq!(
+        alert::counts(&world.store).await.unwrap(),
+        [alert::AlertCount { rule: "R10".to_owned(), state: "suppressed".to_owned(), alerts: 1, amount: 0 }]
+    );
 }
 
 #[test]

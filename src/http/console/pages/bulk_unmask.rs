@@ -25,7 +25,7 @@ use super::{
 };
 use auth::role::Permission;
 use db::Store;
-use dead_letters::{Filter, Summary, json_ids};
+use dead_letters::{Filter, Selection, Summary, json_ids};
 use errors::Fault;
 use model::event::Event;
 use telemetry::log::redact_numbers;
@@ -34,7 +34,6 @@ use telemetry::log::redact_numbers;
 const MAX_WITHOUT_APPROVAL: i64 = 10;
 /// Maximum number of records unmasked per request.
 const MAX_RECORDS: i64 = 500;
-const ALL: &str = "state IN ('parked', 'rejected', 'replaying', 'underway', 'replayed', 'discarded')";
 
 /// Builds the form that requests unmasking of the dead letters that match `filter`.
 pub(super) async fn form(console: &Console, lang: Lang, filter: &Filter, mut inputs: Vec<Input>) -> Result<Part, Fault> {
@@ -54,7 +53,7 @@ pub(super) async fn form(console: &Console, lang: Lang, filter: &Filter, mut inp
 }
 
 async fn count_matching(console: &Console, filter: &Filter) -> Result<i64, Fault> {
-    Ok(dead_letters::count(&console.hub.store, filter, ALL).await.map_err(|error| error.fault())?.min(MAX_RECORDS))
+    Ok(dead_letters::count(&console.hub.store, filter, Selection::All).await.map_err(|error| error.fault())?.min(MAX_RECORDS))
 }
 
 /// Handles `POST /console/sights`: unmasks a few dead letters, or files an approval request.

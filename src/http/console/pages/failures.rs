@@ -21,7 +21,7 @@ use super::{
     bulk_unmask,
 };
 use auth::role::Permission;
-use dead_letters::{Filter, Group, replay};
+use dead_letters::{Filter, Group, Selection, replay};
 use errors::Fault;
 use ledger::actor::Actor;
 use telemetry::log::redact_numbers;
@@ -104,9 +104,8 @@ async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Res
     }
     page = approvals::waiting(console, viewer, page).await?;
     // Count separately from the groups: a small group may be cut off the list, and stopping affects all divisions.
-    let remaining = dead_letters::count(&console.hub.store, &Filter::default(), "state = 'replaying'")
-        .await
-        .map_err(|error| error.fault())?;
+    let remaining =
+        dead_letters::count(&console.hub.store, &Filter::default(), Selection::Replaying).await.map_err(|error| error.fault())?;
     if remaining > 0 && viewer.may(Permission::Replay) && viewer.division.is_empty() {
         let caption = match lang {
             Lang::Zh => format!("正在重新推送，还有 {} 条", thousands(remaining)),
@@ -134,7 +133,7 @@ pub(in super::super) async fn group(State(console): State<Arc<Console>>, viewer:
 async fn group_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
     let (lang, filter, store) = (viewer.lang, filter(viewer, fields)?, &console.hub.store);
     let dead_letters = dead_letters::list(store, &filter).await.map_err(|error| error.fault())?;
-    let replayable = dead_letters::count(store, &filter, replay::REPLAYABLE).await.map_err(|error| error.fault())?;
+    let replayable = dead_letters::count(store, &filter, Selection::Replayable).await.map_err(|error| error.fault())?;
     let row = |dead_letter: &dead_letters::Summary| {
         let found: Vec<Fault> = serde_json::from_value(dead_letter.faults.clone()).unwrap_or_default();
         let schema = console.hub.registry.latest(&dead_letter.dataset.as_str().into());

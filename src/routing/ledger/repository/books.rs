@@ -175,8 +175,3 @@ pub(crate) async fn has_open_reread(store: &Store, system: &str) -> Result<bool,
     Ok(!store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty())
 }
 
-/// Returns the number of messages in the router queues, as last sampled.
-pub(crate) async fn queued_records(store: &Store) -> Result<i64, Error> {
-    let sql = "SELECT COALESCE(CAST(SUM(messages) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'records.%'";
-    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
-}
