@@ -9,7 +9,7 @@ use super::{Db, LOW_CARDINALITY, SMALL, all_statements, is_listed, may_be_scanne
 const BOUNDED: &[(&str, &str)] = &[
     ("services/community/persons.rs", "service_matter"),
     ("ops/retention/lib.rs", "dead"),
-    ("routing/versions/latest/compact.rs", "latest"),
+    ("routing/versions/repository/objects.rs", "latest"),
 ];
 
 /// Further files with tables that they may scan.
@@ -17,7 +17,7 @@ const ALLOWED_SCANS: &[(&str, &str)] = &[
     // A statement prefix.
     ("services/settlement/processing/reverse.rs", "presettlement"),
     // Runs before the ledger is archived, and scans only if there are very many parked records.
-    ("routing/ledger/archive/close.rs", "arrival"),
+    ("routing/ledger/repository/books.rs", "arrival"),
 ];
 
 const SETTINGS: [&str; 6] = [

@@ -11,10 +11,10 @@ const BATCH: i64 = 10;
 
 /// A file, a fragment of its statement, and the parameters after the batch.
 const STATEMENTS: [(&str, &str, &[&str]); 5] = [
-    ("routing/dead_letters/hold.rs", "event_id NOT IN", &["route", ""]),
-    ("routing/dead_letters/hold.rs", "AND id NOT IN", &["route", ""]),
-    ("routing/dead_letters/hold.rs", "CASE WHEN code IN", &["route", "", "CH-5304", "CH-6502", "CH-6010"]),
-    ("routing/dead_letters/hold.rs", "place DESC", &[]),
+    ("routing/dead_letters/repository.rs", "event_id NOT IN", &["route", ""]),
+    ("routing/dead_letters/repository.rs", "AND id NOT IN", &["route", ""]),
+    ("routing/dead_letters/repository.rs", "CASE WHEN code IN", &["route", "", "CH-5304", "CH-6502", "CH-6010"]),
+    ("routing/dead_letters/repository.rs", "place DESC", &[]),
     ("delivery/dispatcher/skip_delivered.rs", "FROM dead", &[""]),
 ];
 

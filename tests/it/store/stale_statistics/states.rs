@@ -32,10 +32,10 @@ const NO_CROSS_JOIN: &[Case] = &[
     ["services/supervision/gather.rs", "f.due > 0", "fact fact_link", "due=1", "99"],
     ["delivery/redelivery/missed.rs", "FROM dead", "dead", "stage=deliver", ""],
     ["identity/index/shared.rs", "closed_at = 0", "review_item", "closed_at=0", ""],
-    ["routing/dead_letters/replayed.rs", "SET state = 'replayed'", "dead", "state=underway", "x 0 through"],
-    ["routing/versions/facts/alert.rs", "SET state = 'gone', changed_at", "alert", "state=open", "0"],
-    ["routing/versions/facts/alert.rs", "reason = '', changed_at", "alert", "state=closed", "0"],
-    ["routing/versions/facts/alert.rs", "DISTINCT a.id", "alert fact", "state=open rule=x deleted=1", "x"],
+    ["routing/dead_letters/repository.rs", "SET state = 'replayed'", "dead", "state=underway", "x 0 through"],
+    ["routing/versions/repository/facts.rs", "SET state = 'gone', changed_at", "alert", "state=open", "0"],
+    ["routing/versions/repository/facts.rs", "reason = '', changed_at", "alert", "state=closed", "0"],
+    ["routing/versions/repository/facts.rs", "DISTINCT a.id", "alert fact", "state=open rule=x deleted=1", "x"],
     ["http/console/pickup_status.rs", "delivery_id, at FROM mailbox", "mailbox", "size=1", ""],
 ];
 
