@@ -92,7 +92,7 @@ fn set_up_process(config: &settings::Config, role: Role) -> anyhow::Result<()> {
     if let Some(fault) = permissions::root_user_warning(&config.hub.data) {
         tracing::warn!(reason = %fault, "the hub runs as root");
     }
-    telemetry::export::start(&config.traces, role.name())?;
+    telemetry::export::start(config, role.name())?;
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! One trace from the legacy row to the receipt, across three processes, in a collector.
+//! OTLP export: one trace from the legacy row to the receipt across three processes, metrics, and the `OTEL_*` variables.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -52,6 +52,7 @@ async fn one_trace_spans_three_processes() {
     };
     let mut hub = HubFolder::write(plan);
     hub.set("CIVILHUB__TRACES__URL", &format!("http://{}", collector.address));
+    hub.set("OTEL_METRIC_EXPORT_INTERVAL", "200");
     hub.set("CIVILHUB__HUB__SYSTEMS", "senior-allowance");
     assert!(hub.run(&["migrate"]).await.status.success());
     let file = dir.path().join("GL_full_20170701.csv");
@@ -72,6 +73,13 @@ async fn one_trace_spans_three_processes() {
         assert!(chain.iter().all(|span| span.trace == receipt.trace && span.start > 0 && span.end >= span.start));
         let processes: BTreeSet<&str> = chain.iter().map(|span| span.process["process.pid"].as_str()).collect();
         assert_eq!(processes.len(), 3);
+        let instances: BTreeSet<&str> = chain.iter().map(|span| span.process["service.instance.id"].as_str()).collect();
+        assert_eq!(instances.len(), 3);
+        for (span, operation) in [(chain[2], "send"), (chain[3], "process")] {
+            assert_eq!(span.attributes["messaging.system"], "rabbitmq");
+            assert_eq!(span.attributes["messaging.operation.type"], operation);
+            assert!(span.attributes["messaging.destination.name"].ends_with(".records"));
+        }
         let roles: Vec<&str> = chain.iter().map(|span| span.process["civilhub.role"].as_str()).collect();
         assert_eq!(roles, ["adapters", "adapters", "adapters", "router", "deliver", "deliver"]);
         assert_eq!(chain[4].attributes["civilhub.subscription"], "bigdata-platform");
@@ -82,9 +90,90 @@ async fn one_trace_spans_three_processes() {
     let event_id = &spans.iter().find(|span| span.name == "receipt").unwrap().attributes["civilhub.event_id"];
     assert!(hub.json(&["trace", event_id, "-o", "json"]).await.as_array().is_some_and(|steps| !steps.is_empty()));
     assert_no_personal_data(&spans);
+    assert!(collector.metrics().is_empty(), "`traces.url` alone exports no metrics");
     for mut process in processes {
         let _ = process.kill().await;
     }
+}
+
+/// Starts a single-process hub that reads the sample and finds the collector through `OTEL_EXPORTER_OTLP_ENDPOINT`.
+async fn start_hub(dir: &Path, collector: &Collector, variables: &[(&str, &str)]) -> (HubFolder, tokio::process::Child) {
+    let url = format!("http://{}", collector.address);
+    let (folder, dibao) = (dir.join("hub"), dir.join("dibao.sqlite"));
+    let plan = HubPlan { dir: &folder, backends: Backends::Embedded, dibao: &dibao, stub: format!("{url}/stub"), rate: 0 };
+    let mut hub = HubFolder::write(plan);
+    hub.set("CIVILHUB__HUB__SYSTEMS", "senior-allowance");
+    hub.set("OTEL_EXPORTER_OTLP_ENDPOINT", &url);
+    hub.set("OTEL_METRIC_EXPORT_INTERVAL", "200");
+    for (name, value) in variables {
+        hub.set(name, value);
+    }
+    let file = dir.join("GL_full_20170701.csv");
+    std::fs::copy(sample(), &file).unwrap();
+    assert!(hub.run(&["migrate"]).await.status.success());
+    hub.submit("senior-allowance", &file);
+    let process = hub.start(&["serve"]);
+    (hub, process)
+}
+
+/// Whether the hub has exported its delivery counter.
+fn has_delivery_metrics(collector: &Collector) -> bool {
+    collector.metrics().iter().any(|export| export.names.contains("civilhub_deliveries_total"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn exports_metrics_and_traces_with_gzip_headers_and_resource_attributes() {
+    let (dir, collector) = (tempfile::tempdir().unwrap(), Collector::start().await);
+    let variables = [
+        ("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip"),
+        ("OTEL_EXPORTER_OTLP_HEADERS", "x-api-key=top%20secret"),
+        ("OTEL_RESOURCE_ATTRIBUTES", "zone=north%20east"),
+        ("OTEL_SERVICE_NAME", "hub"),
+    ];
+    let (hub, _process) = start_hub(dir.path(), &collector, &variables).await;
+    eventually(Duration::from_secs(60), "spans and metrics arrive", async || {
+        !collector.spans().is_empty() && has_delivery_metrics(&collector)
+    })
+    .await;
+
+    for headers in collector.headers() {
+        assert_eq!(headers["content-encoding"], "gzip");
+        assert_eq!(headers["x-api-key"], "top secret");
+    }
+    let export = collector.metrics().pop().unwrap();
+    assert!(export.names.contains("civilhub_build_info"), "{:?}", export.names);
+    assert_eq!(export.process, collector.spans()[0].process);
+    assert_eq!((export.process["service.name"].as_str(), export.process["zone"].as_str()), ("hub", "north east"));
+    assert!(!hub.log_tail().contains("top secret"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sampler_with_ratio_zero_exports_no_spans() {
+    let (dir, collector) = (tempfile::tempdir().unwrap(), Collector::start().await);
+    let variables = [("OTEL_TRACES_SAMPLER", "parentbased_traceidratio"), ("OTEL_TRACES_SAMPLER_ARG", "0")];
+    let (hub, _process) = start_hub(dir.path(), &collector, &variables).await;
+    eventually(Duration::from_secs(60), "the file is read", async || {
+        hub.has_processed("senior-allowance", "GL_full_20170701.csv")
+    })
+    .await;
+    // Ten metric exports take longer than a span waits for its batch.
+    let exports = collector.metrics().len() + 10;
+    eventually(Duration::from_secs(60), "more metrics arrive", async || collector.metrics().len() >= exports).await;
+    assert!(collector.spans().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn spans_are_sent_again_after_a_503() {
+    let (dir, collector) = (tempfile::tempdir().unwrap(), Collector::start().await);
+    collector.fail_next(1);
+    let variables = [("OTEL_METRICS_EXPORTER", "none"), ("OTEL_EXPORTER_OTLP_TIMEOUT", "30000")];
+    let (_hub, _process) = start_hub(dir.path(), &collector, &variables).await;
+    eventually(Duration::from_secs(60), "spans arrive", async || !collector.spans().is_empty()).await;
+
+    let (accepted, rejected) = (collector.spans(), collector.rejected_spans());
+    assert!(!rejected.is_empty());
+    assert!(rejected.iter().all(|span| accepted.iter().any(|other| other.id == span.id)));
+    assert!(collector.metrics().is_empty());
 }
 
 /// No run of digits as long as an identity number, and nothing that is not ASCII.

@@ -2,7 +2,7 @@
 //!
 //! - [`metric`] declares the metrics, and [`record`] is the only way to update them.
 //! - [`stage`] times a pipeline stage and gives it a log span.
-//! - [`trace`] carries W3C trace contexts across the bus, and [`export`] sends spans to a collector.
+//! - [`trace`] carries W3C trace contexts across the bus, and [`export`] sends spans and metrics to a collector.
 //! - [`age`] estimates the age of a queue's oldest message.
 //! - [`log`] writes logs with allow-listed fields.
 
@@ -15,6 +15,7 @@ pub mod metric;
 pub mod passive_health;
 mod process;
 pub mod record;
+mod sampling;
 pub mod stage;
 #[cfg(test)]
 mod tidy;

@@ -4,29 +4,25 @@ use std::{fs, sync::LazyLock};
 
 use super::{
     label::{Label, LabelValue},
-    meter::set,
     metric::Metric,
 };
 use model::clock;
 
-/// The time at which the process metrics were first sampled, in Unix milliseconds.
-static START: LazyLock<i64> = LazyLock::new(clock::millis);
+/// The time at which the process first used its metrics, in Unix milliseconds.
+pub(super) static START: LazyLock<i64> = LazyLock::new(clock::millis);
 
-/// Updates the gauges for memory, file descriptors, start time and version. Cheap enough for every scrape.
-pub(super) fn update_gauges() {
-    set(Metric::StartTime, Vec::new(), *START as f64 / 1000.0);
-    set(Metric::BuildInfo, vec![LabelValue::constant(Label::Version, env!("CARGO_PKG_VERSION"))], 1.0);
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
-    if let Some(kilobytes) = number_after(&status, "VmRSS:") {
-        set(Metric::ResidentMemory, Vec::new(), kilobytes as f64 * 1024.0);
-    }
-    if let Ok(descriptors) = fs::read_dir("/proc/self/fd") {
-        set(Metric::OpenDescriptors, Vec::new(), descriptors.count() as f64);
-    }
-    let limits = fs::read_to_string("/proc/self/limits").unwrap_or_default();
-    if let Some(limit) = number_after(&limits, "Max open files") {
-        set(Metric::MostDescriptors, Vec::new(), limit as f64);
-    }
+/// Reads a gauge for memory, file descriptors, start time or version, with its labels. Returns `None` for every other metric.
+/// Cheap enough for every scrape.
+pub(super) fn sample(metric: Metric) -> Option<(Vec<LabelValue>, f64)> {
+    let value = match metric {
+        Metric::BuildInfo => return Some((vec![LabelValue::constant(Label::Version, env!("CARGO_PKG_VERSION"))], 1.0)),
+        Metric::StartTime => *START as f64 / 1000.0,
+        Metric::ResidentMemory => number_after(&fs::read_to_string("/proc/self/status").ok()?, "VmRSS:")? as f64 * 1024.0,
+        Metric::OpenDescriptors => fs::read_dir("/proc/self/fd").ok()?.count() as f64,
+        Metric::MostDescriptors => number_after(&fs::read_to_string("/proc/self/limits").ok()?, "Max open files")? as f64,
+        _ => return None,
+    };
+    Some((Vec::new(), value))
 }
 
 /// The first number of the line that starts with `name`.

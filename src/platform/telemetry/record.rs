@@ -241,7 +241,7 @@ pub fn confirms_failed(kinds: impl Iterator<Item = &'static str>) {
 
 /// Records the duration of one batch in one stage.
 pub fn batch(stage: Stage, time: Duration) {
-    observe(Metric::BatchSeconds, vec![stage.label()], time);
+    stage.record_batch(time);
 }
 
 /// Records the duration of a write transaction that started at `began` and has just ended.

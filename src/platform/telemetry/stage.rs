@@ -3,13 +3,14 @@
 //! All log spans are created here, and log lines inside a span carry its fields. The per-record spans for the trace collector
 //! are created in [`super::export`].
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tracing::{Instrument, Span, field::Empty};
 
 use super::{
     label::{Label, LabelValue},
-    record,
+    meter,
+    metric::Metric,
 };
 use model::event::{Event, SubscriptionId, System};
 
@@ -43,6 +44,11 @@ impl Stage {
     /// Parses a stage name, as stored in a dead letter.
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|stage| stage.as_str() == text)
+    }
+
+    /// Records the duration of one batch in this stage.
+    pub(super) fn record_batch(self, time: Duration) {
+        meter::observe(Metric::BatchSeconds, vec![self.label()], time);
     }
 
     pub(super) fn label(self) -> LabelValue {
@@ -99,7 +105,7 @@ impl StageSpan {
     pub async fn run<T>(self, work: impl Future<Output = T>) -> T {
         let began = Instant::now();
         let output = work.instrument(self.span).await;
-        record::batch(self.stage, began.elapsed());
+        self.stage.record_batch(began.elapsed());
         output
     }
 
@@ -107,7 +113,7 @@ impl StageSpan {
     pub fn scope<T>(self, work: impl FnOnce() -> T) -> T {
         let began = Instant::now();
         let output = self.span.in_scope(work);
-        record::batch(self.stage, began.elapsed());
+        self.stage.record_batch(began.elapsed());
         output
     }
 }

@@ -16,7 +16,7 @@ const VERSION: &str = "00";
 /// Returns the trace flags. The sampled flag is set only if the trace is exported, because a receiver's child spans would
 /// otherwise have a missing parent.
 fn flags(trace: &str) -> &'static str {
-    if super::export::is_sampled(trace) { "01" } else { "00" }
+    if super::sampling::is_sampled(trace) { "01" } else { "00" }
 }
 
 /// One valid `traceparent`.

@@ -1,12 +1,19 @@
-//! A trace collector on loopback that decodes OTLP requests with its own decoder.
+//! A collector on loopback that decodes OTLP traces and metrics with its own decoder.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
+    io::Read,
     net::SocketAddr,
     sync::{Arc, Mutex},
 };
 
-use axum::{Router, body::Bytes, extract::State, http::StatusCode, routing::post};
+use axum::{
+    Router,
+    body::Bytes,
+    extract::State,
+    http::{HeaderMap, StatusCode},
+    routing::post,
+};
 
 /// A received span.
 #[derive(Debug, Clone, Default)]
@@ -22,38 +29,111 @@ pub struct Span {
     pub process: BTreeMap<String, String>,
 }
 
-type Spans = Arc<Mutex<Vec<Span>>>;
+/// A received metrics export.
+#[derive(Debug, Clone, Default)]
+pub struct MetricsExport {
+    pub names: BTreeSet<String>,
+    /// Attributes of the process that sent it.
+    pub process: BTreeMap<String, String>,
+}
+
+#[derive(Default)]
+struct Received {
+    /// How many more trace requests are answered with 503.
+    failures_left: usize,
+    spans: Vec<Span>,
+    rejected_spans: Vec<Span>,
+    metrics: Vec<MetricsExport>,
+    headers: Vec<HeaderMap>,
+}
+
+type Shared = Arc<Mutex<Received>>;
 
 pub struct Collector {
     pub address: SocketAddr,
-    spans: Spans,
+    received: Shared,
 }
 
 impl Collector {
     pub async fn start() -> Self {
-        let spans = Spans::default();
-        let app = Router::new().route("/v1/traces", post(receive)).with_state(Arc::clone(&spans));
+        let received = Shared::default();
+        let app = Router::new()
+            .route("/v1/traces", post(receive_traces))
+            .route("/v1/metrics", post(receive_metrics))
+            .fallback(async || StatusCode::SERVICE_UNAVAILABLE)
+            .with_state(Arc::clone(&received));
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(async move { axum::serve(listener, app).await });
-        Self { address, spans }
+        Self { address, received }
+    }
+
+    /// Answers the next `requests` trace requests with 503.
+    pub fn fail_next(&self, requests: usize) {
+        self.received.lock().unwrap().failures_left = requests;
     }
 
     pub fn spans(&self) -> Vec<Span> {
-        self.spans.lock().unwrap().clone()
+        self.received.lock().unwrap().spans.clone()
+    }
+
+    /// The spans of the requests that were answered with 503.
+    pub fn rejected_spans(&self) -> Vec<Span> {
+        self.received.lock().unwrap().rejected_spans.clone()
+    }
+
+    pub fn metrics(&self) -> Vec<MetricsExport> {
+        self.received.lock().unwrap().metrics.clone()
+    }
+
+    /// The headers of every export request.
+    pub fn headers(&self) -> Vec<HeaderMap> {
+        self.received.lock().unwrap().headers.clone()
     }
 }
 
-async fn receive(State(spans): State<Spans>, body: Bytes) -> StatusCode {
-    for of_resource in all(&fields(&body), 1) {
+async fn receive_traces(State(received): State<Shared>, headers: HeaderMap, body: Bytes) -> StatusCode {
+    let spans = decode(&headers, &body, span);
+    let mut received = received.lock().unwrap();
+    received.headers.push(headers);
+    if received.failures_left > 0 {
+        received.failures_left -= 1;
+        received.rejected_spans.extend(spans);
+        return StatusCode::SERVICE_UNAVAILABLE;
+    }
+    received.spans.extend(spans);
+    StatusCode::OK
+}
+
+async fn receive_metrics(State(received): State<Shared>, headers: HeaderMap, body: Bytes) -> StatusCode {
+    let mut export = MetricsExport::default();
+    decode(&headers, &body, |metric, process| {
+        export.names.insert(String::from_utf8(all(&fields(metric), 1).next().unwrap().to_vec()).unwrap());
+        export.process.clone_from(process);
+    });
+    let mut received = received.lock().unwrap();
+    received.headers.push(headers);
+    received.metrics.push(export);
+    StatusCode::OK
+}
+
+/// Calls `read` with each span or metric of a request, and with the attributes of the process that sent it.
+fn decode<T>(headers: &HeaderMap, body: &[u8], mut read: impl FnMut(&[u8], &BTreeMap<String, String>) -> T) -> Vec<T> {
+    let mut plain = Vec::new();
+    if headers.get("content-encoding").is_some_and(|encoding| encoding == "gzip") {
+        flate2::read::GzDecoder::new(body).read_to_end(&mut plain).unwrap();
+    } else {
+        plain.extend_from_slice(body);
+    }
+    let mut items = Vec::new();
+    for of_resource in all(&fields(&plain), 1) {
         let of_resource = fields(of_resource);
         let process: BTreeMap<_, _> = all(&of_resource, 1).flat_map(|resource| attributes(&fields(resource), 1)).collect();
         for scope in all(&of_resource, 2) {
-            let read: Vec<Span> = all(&fields(scope), 2).map(|bytes| span(bytes, &process)).collect();
-            spans.lock().unwrap().extend(read);
+            items.extend(all(&fields(scope), 2).map(|bytes| read(bytes, &process)));
         }
     }
-    StatusCode::OK
+    items
 }
 
 fn span(bytes: &[u8], process: &BTreeMap<String, String>) -> Span {
@@ -107,6 +187,11 @@ fn fields(mut bytes: &[u8]) -> Vec<Field<'_>> {
                 let (value, rest) = bytes.split_at(length);
                 bytes = rest;
                 (tag >> 3, 0, value)
+            }
+            5 => {
+                let (number, rest) = bytes.split_first_chunk::<4>().unwrap();
+                bytes = rest;
+                (tag >> 3, u32::from_le_bytes(*number).into(), &rest[..0])
             }
             other => panic!("wire type {other}"),
         };

@@ -1,8 +1,14 @@
 //! Creates the trace spans of the pipeline stages.
 
-use super::{Attribute, Span, SpanKind, SpanTiming, is_on, is_sampled, send};
+use opentelemetry::{Value, trace::SpanKind};
+
+use super::{
+    sender::send,
+    span::{Span, SpanTiming},
+};
 use crate::{
     label::LabelValue,
+    sampling::{is_enabled, is_sampled},
     trace::{Context, derive},
 };
 use errors::Code;
@@ -10,12 +16,12 @@ use model::event::{DeliveryId, Event, SubscriptionId, System, is_derived};
 
 /// Exports the `read` and `map` spans of a batch, and one `publish` span per record.
 pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, map: SpanTiming, publish: SpanTiming) {
-    let Some(first) = events.first().filter(|_| is_on()).and_then(Context::of) else { return };
+    let Some(first) = events.first().filter(|_| is_enabled()).and_then(Context::of) else { return };
     let trace = first.trace_id().to_owned();
     if !is_sampled(&trace) {
         return;
     }
-    let system = ("civilhub.system", Attribute::Text(LabelValue::system(system).text));
+    let system = ("civilhub.system", Value::from(LabelValue::system(system).text));
     let span = |name: &'static str, id: String, parent: String, kind, timing, attributes| Span {
         trace: trace.clone(),
         id,
@@ -26,7 +32,7 @@ pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, 
         attributes,
         fault: None,
     };
-    let count = |number: usize| Attribute::Number(i64::try_from(number).unwrap_or(i64::MAX));
+    let count = |number: usize| Value::I64(i64::try_from(number).unwrap_or(i64::MAX));
     let (read_id, map_id) = (derive("read", &trace, 8), derive("map", &trace, 8));
     send(span(
         "read",
@@ -56,8 +62,8 @@ pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, 
 pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, timing: SpanTiming) {
     let Some(context) = sampled_context(event) else { return };
     let mut attributes = of(event);
-    attributes.push(("civilhub.system", Attribute::Text(LabelValue::system(&event.system()).text)));
-    attributes.push(("civilhub.outcome", Attribute::Text(outcome.to_owned())));
+    attributes.push(("civilhub.system", Value::from(LabelValue::system(&event.system()).text)));
+    attributes.push(("civilhub.outcome", Value::from(outcome.to_owned())));
     send(Span {
         trace: context.trace_id().to_owned(),
         id: derive("route", event.occurrence.as_str(), 8),
@@ -98,7 +104,7 @@ pub fn receipts<'a, R: 'a>(
     recorded: impl Iterator<Item = (&'a Event<R>, &'a DeliveryId)>,
     timing: SpanTiming,
 ) {
-    if !is_on() {
+    if !is_enabled() {
         return;
     }
     for (event, delivery) in recorded {
@@ -117,25 +123,25 @@ pub fn receipts<'a, R: 'a>(
 }
 
 fn sampled_context<R>(event: &Event<R>) -> Option<Context> {
-    if !is_on() {
+    if !is_enabled() {
         return None;
     }
     Context::of(event).filter(|context| is_sampled(context.trace_id()))
 }
 
-fn for_receiver<R>(subscription: &SubscriptionId, event: &Event<R>, delivery: &DeliveryId) -> Vec<(&'static str, Attribute)> {
+fn for_receiver<R>(subscription: &SubscriptionId, event: &Event<R>, delivery: &DeliveryId) -> Vec<(&'static str, Value)> {
     let mut attributes = of(event);
-    attributes.push(("civilhub.subscription", Attribute::Text(LabelValue::subscription(subscription).text)));
+    attributes.push(("civilhub.subscription", Value::from(LabelValue::subscription(subscription).text)));
     attributes.extend(id("civilhub.delivery_id", delivery.as_str()));
     attributes
 }
 
 /// Returns the span attributes of an event: only its id. The format is checked, because an event from the bus may contain
 /// anything.
-fn of<R>(event: &Event<R>) -> Vec<(&'static str, Attribute)> {
+fn of<R>(event: &Event<R>) -> Vec<(&'static str, Value)> {
     id("civilhub.event_id", event.id.as_str()).into_iter().collect()
 }
 
-fn id(name: &'static str, text: &str) -> Option<(&'static str, Attribute)> {
-    is_derived(text).then(|| (name, Attribute::Text(text.to_owned())))
+fn id(name: &'static str, text: &str) -> Option<(&'static str, Value)> {
+    is_derived(text).then(|| (name, Value::from(text.to_owned())))
 }

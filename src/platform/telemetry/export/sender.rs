@@ -1,79 +1,105 @@
-//! Sends spans to the collector in batches. Failed batches are dropped, not retried.
+//! Queues finished spans and hands them to the OTLP exporter in batches, on a thread of its own.
+//!
+//! The SDK's batch processor is not used, because it does not report how many spans it drops.
 
-use std::time::Duration;
-
-use reqwest::{
-    header::{CONTENT_TYPE, HeaderMap, HeaderValue},
-    redirect::Policy,
+use std::{
+    sync::{
+        OnceLock,
+        mpsc::{self, Receiver, SyncSender},
+    },
+    time::{Duration, Instant},
 };
-use tokio::sync::{mpsc, oneshot};
+
+use futures_util::FutureExt;
+use opentelemetry_otlp::SpanExporter;
+use opentelemetry_sdk::{Resource, trace::SpanExporter as _};
 use url::Url;
 
-use super::{Span, otlp};
+use super::{
+    span::{Messaging, Span},
+    transport,
+    variables::Signal,
+};
 use crate::record;
 
-/// The timeout for a request to the collector.
-pub(super) const SEND_TIMEOUT: Duration = Duration::from_secs(5);
+/// The capacity of the span queue. Further spans are dropped.
+const QUEUE_CAPACITY: usize = 16_384;
 /// The maximum number of spans per request.
 const MAX_BATCH: usize = 512;
 /// The longest time to wait for a batch to fill.
 const LINGER: Duration = Duration::from_millis(500);
 
-pub(super) enum SenderCommand {
+static QUEUE: OnceLock<SyncSender<Command>> = OnceLock::new();
+
+enum Command {
     Span(Box<Span>),
     /// Requests a reply when all earlier spans are sent or dropped.
-    Flush(oneshot::Sender<()>),
+    Flush(mpsc::Sender<()>),
 }
 
-pub(super) async fn run(
-    url: Url,
-    headers: HeaderMap,
-    resource: Vec<(String, String)>,
-    mut commands: mpsc::Receiver<SenderCommand>,
-) {
-    let Ok(http) =
-        reqwest::Client::builder().default_headers(headers).redirect(Policy::none()).no_proxy().timeout(SEND_TIMEOUT).build()
-    else {
-        tracing::warn!("no traces are exported: TLS cannot be initialised");
-        return;
-    };
+/// Starts the thread that exports spans to `url`.
+///
+/// # Errors
+/// Returns the reason why no traces are exported.
+pub(super) fn start(url: Url, resource: &Resource, messaging: Messaging) -> Result<(), &'static str> {
+    let builder = transport::configure(SpanExporter::builder().with_http(), Signal::Traces, url);
+    let mut exporter = builder.build().map_err(|_| "the exporter settings are invalid")?;
+    exporter.set_resource(resource);
+    let (queue, commands) = mpsc::sync_channel(QUEUE_CAPACITY);
+    let thread = std::thread::Builder::new().name("otlp-traces".to_owned());
+    thread.spawn(move || run(&exporter, &messaging, &commands)).map_err(|_| "no thread can be started")?;
+    let _ = QUEUE.set(queue);
+    Ok(())
+}
+
+/// Queues a span without blocking. If the queue is full, the span is dropped and counted.
+pub(super) fn send(span: Span) {
+    if QUEUE.get().is_some_and(|queue| queue.try_send(Command::Span(Box::new(span))).is_err()) {
+        record::spans_dropped(1);
+    }
+}
+
+/// Blocks until all queued spans are sent or dropped.
+pub(super) fn flush() {
+    let (done, flushed) = mpsc::channel();
+    if QUEUE.get().is_some_and(|queue| queue.send(Command::Flush(done)).is_ok()) {
+        let _ = flushed.recv();
+    }
+}
+
+fn run(exporter: &SpanExporter, messaging: &Messaging, commands: &Receiver<Command>) {
     let mut is_available = true;
-    while let Some(first) = commands.recv().await {
-        let (mut spans, mut flushes) = (Vec::new(), Vec::new());
-        take(first, &mut spans, &mut flushes);
-        let deadline = tokio::time::Instant::now() + LINGER;
-        while spans.len() < MAX_BATCH && flushes.is_empty() {
-            match tokio::time::timeout_at(deadline, commands.recv()).await {
-                Ok(Some(command)) => take(command, &mut spans, &mut flushes),
-                _ => break,
+    while let Ok(first) = commands.recv() {
+        let deadline = Instant::now() + LINGER;
+        let rest = std::iter::from_fn(|| commands.recv_timeout(deadline.saturating_duration_since(Instant::now())).ok());
+        let (mut spans, mut flush) = (Vec::new(), None);
+        for command in std::iter::once(first).chain(rest).take(MAX_BATCH) {
+            match command {
+                Command::Span(span) => spans.push(span.into_data(messaging)),
+                Command::Flush(done) => {
+                    flush = Some(done);
+                    break;
+                }
             }
         }
-        let sent = spans.is_empty() || post(&http, &url, otlp::request(&resource, &spans)).await;
-        if !sent {
-            record::spans_dropped(spans.len() as u64);
+        let records = spans.len();
+        if records > 0 {
+            // Outside Tokio, the transport and the retry delay both block, so the first poll completes the export.
+            let sent = matches!(exporter.export(spans).now_or_never(), Some(Ok(())));
+            if !sent {
+                record::spans_dropped(records as u64);
+            }
+            if sent != is_available {
+                is_available = sent;
+                tracing::warn!(
+                    records = records,
+                    state = if sent { "back" } else { "away" },
+                    "the availability of the trace collector changed"
+                );
+            }
         }
-        if sent != is_available {
-            is_available = sent;
-            tracing::warn!(
-                records = spans.len(),
-                state = if sent { "back" } else { "away" },
-                "the availability of the trace collector changed"
-            );
-        }
-        for flushed in flushes {
-            let _ = flushed.send(());
+        if let Some(done) = flush {
+            let _ = done.send(());
         }
     }
-}
-
-fn take(command: SenderCommand, spans: &mut Vec<Span>, flushes: &mut Vec<oneshot::Sender<()>>) {
-    match command {
-        SenderCommand::Span(span) => spans.push(*span),
-        SenderCommand::Flush(done) => flushes.push(done),
-    }
-}
-
-async fn post(http: &reqwest::Client, url: &Url, body: Vec<u8>) -> bool {
-    let request = http.post(url.clone()).header(CONTENT_TYPE, HeaderValue::from_static("application/x-protobuf")).body(body);
-    request.send().await.is_ok_and(|response| response.status().is_success())
 }
