@@ -11,7 +11,7 @@ use super::{
 use adapter_tools::sniff::{self, columns};
 use crypto::signature::{
     digest,
-    structured::{Member, dictionary, write_item, write_list},
+    structured::{dictionary, write_dictionary},
     verify,
 };
 use files::json::{self, Limits};
@@ -139,8 +139,7 @@ pub fn schema(bytes: &[u8]) {
 pub fn signature(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     if let Some(members) = dictionary(&text) {
-        let written: Vec<String> = members.iter().map(|(key, member)| format!("{key}={}", write_member(member))).collect();
-        assert_eq!(dictionary(&written.join(", ")).as_ref(), Some(&members), "the dictionary changed in a round trip");
+        assert_eq!(dictionary(&write_dictionary(&members)).as_ref(), Some(&members), "the dictionary changed in a round trip");
     }
     let (head, body) = text.split_once("\n\n").unwrap_or((&text, ""));
     let mut headers = HeaderMap::new();
@@ -158,13 +157,6 @@ pub fn signature(bytes: &[u8]) {
     let _ = digest::check(head.lines().next().unwrap_or_default(), body.as_bytes());
     if let Some(value) = headers.get(digest::FIELD).and_then(|value| value.to_str().ok()) {
         let _ = digest::check(value, body.as_bytes());
-    }
-}
-
-fn write_member(member: &Member) -> String {
-    match member {
-        Member::Item(item) => write_item(item),
-        Member::List(items, parameters) => write_list(items, parameters),
     }
 }
 

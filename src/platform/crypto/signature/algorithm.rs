@@ -6,6 +6,7 @@ use p256::ecdsa::signature::Verifier as _;
 
 use errors::{Code, Fault};
 
+mod pem;
 mod text;
 
 pub use text::{as_pem, generate, public, secret};

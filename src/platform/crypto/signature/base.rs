@@ -1,10 +1,12 @@
 //! The signature base: the text over which a message is signed (RFC 9421, section 2.5).
 
 use axum::http::HeaderMap;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use sfv::FieldType;
 
 use super::{
     Error,
-    structured::{BareItem, Item, Parameters, write_item, write_list},
+    structured::{BareItem, Item, Parameters, write_list},
 };
 
 /// The parts of an HTTP message that a signature can cover.
@@ -32,7 +34,7 @@ impl Message<'_> {
         let mut base = String::new();
         let mut seen: Vec<String> = Vec::with_capacity(components.len());
         for component in components {
-            let identifier = write_item(component);
+            let identifier = component.serialize();
             if seen.contains(&identifier) {
                 return Err(Error::Component);
             }
@@ -51,16 +53,17 @@ impl Message<'_> {
     }
 
     fn value(&self, component: &Item) -> Result<String, Error> {
-        let BareItem::String(name) = &component.bare else { return Err(Error::Component) };
+        let BareItem::String(name) = &component.bare_item else { return Err(Error::Component) };
+        let name = name.as_str();
         if name == "@query-param" {
-            return self.query_parameter(&component.parameters);
+            return self.query_parameter(&component.params);
         }
         // No client of the hub needs `sf`, `bs`, `key`, `tr` or `req`, so component parameters are rejected.
-        if !component.parameters.is_empty() {
+        if !component.params.is_empty() {
             return Err(Error::Component);
         }
         let query = || self.query.map(|query| format!("?{query}"));
-        Ok(match name.as_str() {
+        Ok(match name {
             "@status" => self.status.ok_or(Error::Component)?.to_string(),
             "@method" if self.status.is_none() => self.method.to_owned(),
             "@authority" => self.authority.to_ascii_lowercase(),
@@ -87,12 +90,12 @@ impl Message<'_> {
     }
 
     fn query_parameter(&self, parameters: &Parameters) -> Result<String, Error> {
-        let [(key, BareItem::String(name))] = parameters.as_slice() else { return Err(Error::Component) };
-        if key != "name" {
+        let Some((key, BareItem::String(name))) = parameters.first() else { return Err(Error::Component) };
+        if key.as_str() != "name" || parameters.len() > 1 {
             return Err(Error::Component);
         }
         let query = self.query.unwrap_or_default();
-        let mut found = url::form_urlencoded::parse(query.as_bytes()).filter(|(other, _)| encode(other) == *name);
+        let mut found = url::form_urlencoded::parse(query.as_bytes()).filter(|(other, _)| encode(other) == name.as_str());
         match (found.next(), found.next()) {
             (Some((_, value)), None) => Ok(encode(&value)),
             _ => Err(Error::Component),
@@ -102,5 +105,6 @@ impl Message<'_> {
 
 /// Percent-encoding of section 2.2.8: everything but letters, digits and `*-._`; a space is `%20`.
 fn encode(text: &str) -> String {
-    url::form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>().replace('+', "%20")
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }

@@ -31,7 +31,9 @@ pub fn check(field: &str, body: &[u8]) -> Result<(), Error> {
             "sm3" => Sm3::digest(body).to_vec(),
             _ => continue,
         };
-        let Member::Item(Item { bare: BareItem::Bytes(given), .. }) = member else { return Err(Error::Unreadable(FIELD)) };
+        let Member::Item(Item { bare_item: BareItem::ByteSequence(given), .. }) = member else {
+            return Err(Error::Unreadable(FIELD));
+        };
         if !bool::from(given.ct_eq(&expected)) {
             return Err(Error::Digest);
         }

@@ -6,7 +6,6 @@
 pub mod algorithm;
 pub mod base;
 pub mod digest;
-pub mod pem;
 pub mod sign;
 pub mod structured;
 #[cfg(test)]

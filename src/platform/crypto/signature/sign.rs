@@ -1,8 +1,9 @@
 //! Signs requests for the partner API. Used by the sandbox, the command line and tests.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
-use base64::{Engine, engine::general_purpose::STANDARD};
+use base64::Engine;
 use rand::Rng;
+use sfv::{FieldType, Integer, StringRef, key_ref};
 
 use super::{
     Error,
@@ -48,20 +49,25 @@ impl Signer<'_> {
             headers,
             status: None,
         };
-        let items: Vec<Item> =
-            names.iter().map(|name| Item { bare: BareItem::String((*name).to_owned()), parameters: Parameters::new() }).collect();
-        let parameters = vec![
-            ("created".to_owned(), BareItem::Integer(created)),
-            ("keyid".to_owned(), BareItem::String(self.keyid.to_owned())),
-            ("nonce".to_owned(), BareItem::String(nonce())),
-            ("alg".to_owned(), BareItem::String(self.key.algorithm().as_str().to_owned())),
+        let items: Vec<Item> = names.into_iter().map(|name| string(name).map(Item::new)).collect::<Result<_, _>>()?;
+        let parameters = [
+            ("created", BareItem::Integer(Integer::try_from(created).map_err(|_| Error::Clock)?)),
+            ("keyid", string(self.keyid)?),
+            ("nonce", string(&nonce())?),
+            ("alg", string(self.key.algorithm().as_str())?),
         ];
+        let parameters: Parameters = parameters.into_iter().map(|(key, value)| (key_ref(key).to_owned(), value)).collect();
         let base = message.base(&items, &parameters)?;
         let signature = self.key.sign(base.as_bytes()).map_err(|_| Error::Key)?;
         set(headers, "signature-input", &format!("sig1={}", write_list(&items, &parameters)));
-        set(headers, "signature", &format!("sig1=:{}:", STANDARD.encode(signature)));
+        set(headers, "signature", &format!("sig1={}", Item::new(signature).serialize()));
         Ok(())
     }
+}
+
+/// Converts a text to a string item, which allows only printable ASCII.
+fn string(text: &str) -> Result<BareItem, Error> {
+    StringRef::from_str(text).map(|text| BareItem::String(text.to_owned())).map_err(|_| Error::Unreadable("signature-input"))
 }
 
 fn set(headers: &mut HeaderMap, name: &'static str, value: &str) {

@@ -43,7 +43,7 @@ fn response() -> HeaderMap {
 
 fn base(headers: &HeaderMap, status: Option<u16>, input: &str) -> Result<String, Error> {
     let members = dictionary(input).unwrap();
-    let Member::List(items, parameters) = &members[0].1 else { panic!("no list") };
+    let Member::InnerList(sfv::InnerList { items, params: parameters }) = &members[0] else { panic!("no list") };
     let message = Message {
         method: "POST",
         scheme: "https",

@@ -7,7 +7,7 @@ use super::{
     algorithm::Verify,
     base::Message,
     digest,
-    structured::{BareItem, Item, Member, Parameters, dictionary},
+    structured::{BareItem, Dictionary, Item, Member, Parameters, dictionary},
 };
 
 /// The allowed clock skew of `created` in either direction, in seconds.
@@ -39,13 +39,12 @@ pub fn candidates(headers: &HeaderMap) -> Result<Vec<Candidate>, Error> {
     let (inputs, signatures) = (members(headers, INPUT)?, members(headers, SIGNATURE)?);
     let (mut found, mut fault) = (Vec::new(), Error::Unsigned);
     for (label, member) in inputs {
-        let Member::List(components, parameters) = member else { return Err(Error::Unreadable(INPUT)) };
-        let signature = signatures.iter().find(|(other, _)| *other == label).map(|(_, member)| member);
-        let Some(Member::Item(Item { bare: BareItem::Bytes(signature), .. })) = signature else {
+        let Member::InnerList(list) = member else { return Err(Error::Unreadable(INPUT)) };
+        let Some(Member::Item(Item { bare_item: BareItem::ByteSequence(signature), .. })) = signatures.get(&label) else {
             fault = Error::Unreadable(SIGNATURE);
             continue;
         };
-        match Candidate::new(label, components, parameters, signature.clone()) {
+        match Candidate::new(label.as_str().to_owned(), list.items, list.params, signature.clone()) {
             Ok(candidate) => found.push(candidate),
             Err(error) => fault = error,
         }
@@ -53,7 +52,7 @@ pub fn candidates(headers: &HeaderMap) -> Result<Vec<Candidate>, Error> {
     if found.is_empty() { Err(fault) } else { Ok(found) }
 }
 
-fn members(headers: &HeaderMap, name: &'static str) -> Result<Vec<(String, Member)>, Error> {
+fn members(headers: &HeaderMap, name: &'static str) -> Result<Dictionary, Error> {
     let mut lines = Vec::new();
     for value in headers.get_all(name) {
         lines.push(value.to_str().map_err(|_| Error::Unreadable(name))?);
@@ -67,13 +66,13 @@ fn members(headers: &HeaderMap, name: &'static str) -> Result<Vec<(String, Membe
 impl Candidate {
     fn new(label: String, components: Vec<Item>, parameters: Parameters, signature: Vec<u8>) -> Result<Self, Error> {
         let text = |name: &'static str| match parameter(&parameters, name) {
-            Some(BareItem::String(text)) => Ok(text.clone()),
+            Some(BareItem::String(text)) => Ok(text.as_str().to_owned()),
             Some(_) => Err(Error::Unreadable(INPUT)),
             None => Err(Error::NotCovered(name)),
         };
         let (keyid, nonce) = (text("keyid")?, text("nonce")?);
         let created = match parameter(&parameters, "created") {
-            Some(BareItem::Integer(created)) => *created,
+            Some(BareItem::Integer(created)) => i64::from(*created),
             Some(_) => return Err(Error::Unreadable(INPUT)),
             None => return Err(Error::NotCovered("created")),
         };
@@ -91,7 +90,7 @@ impl Candidate {
         self.covers(message, body)?;
         match parameter(&self.parameters, "alg") {
             None => {}
-            Some(BareItem::String(name)) if name == key.algorithm().as_str() => {}
+            Some(BareItem::String(name)) if name.as_str() == key.algorithm().as_str() => {}
             Some(_) => return Err(Error::Mismatch),
         }
         // Behind a proxy the original scheme is unknown, so try both, starting with the message's.
@@ -118,7 +117,7 @@ impl Candidate {
     fn in_time(&self, now: i64) -> Result<(), Error> {
         let expired = match parameter(&self.parameters, "expires") {
             None => false,
-            Some(BareItem::Integer(expires)) => *expires < now,
+            Some(BareItem::Integer(expires)) => i64::from(*expires) < now,
             // A malformed `expires` must not be treated as absent.
             Some(_) => return Err(Error::Unreadable(INPUT)),
         };
@@ -127,7 +126,9 @@ impl Candidate {
 
     fn covers(&self, message: &Message<'_>, body: &[u8]) -> Result<(), Error> {
         let has = |name: &str| {
-            self.components.iter().any(|item| item.bare == BareItem::String(name.to_owned()) && item.parameters.is_empty())
+            self.components
+                .iter()
+                .any(|item| item.bare_item.as_string().is_some_and(|text| text.as_str() == name) && item.params.is_empty())
         };
         let path = has("@request-target") || has("@path") && (message.query.is_none() || has("@query"));
         if !has("@method") {
@@ -152,7 +153,7 @@ impl Candidate {
 }
 
 fn parameter<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a BareItem> {
-    parameters.iter().find(|(key, _)| key == name).map(|(_, value)| value)
+    parameters.iter().find(|(key, _)| key.as_str() == name).map(|(_, value)| value)
 }
 
 /// The usual port of a scheme is not part of the authority (RFC 9421, section 2.2.3).

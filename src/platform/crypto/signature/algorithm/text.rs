@@ -8,8 +8,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use rand::{TryRng, rngs::SysRng};
 use secrecy::{ExposeSecret, SecretString};
 
-use super::{Algorithm, BAD_KEY, Sign, Verify, invalid_key, public_of, secret_of};
-use crate::signature::pem;
+use super::{Algorithm, BAD_KEY, Sign, Verify, invalid_key, pem, public_of, secret_of};
 use errors::Fault;
 
 /// Reads a public key.

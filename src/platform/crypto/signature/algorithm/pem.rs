@@ -4,11 +4,11 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use ed25519_dalek::pkcs8::{DecodePrivateKey, EncodePrivateKey, KeypairBytes, spki::der::pem::LineEnding};
 use secrecy::SecretString;
 
-use super::algorithm::{Algorithm, BAD_KEY};
+use super::{Algorithm, BAD_KEY};
 use errors::Fault;
 
 /// Whether a text holds a secret key, in whatever form.
-pub fn is_secret(text: &str) -> bool {
+pub(super) fn is_secret(text: &str) -> bool {
     text.contains("PRIVATE KEY-----")
         || Algorithm::ALL.iter().any(|algorithm| text.contains(&format!("{}-secret:", algorithm.as_str())))
 }
