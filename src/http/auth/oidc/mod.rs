@@ -88,6 +88,14 @@ pub fn random_token() -> String {
     hex::encode(bytes)
 }
 
+/// The query parameters with which the provider sends the browser back. A missing parameter is empty.
+#[derive(Clone, Copy)]
+pub struct Callback<'a> {
+    pub state: &'a str,
+    pub code: &'a str,
+    pub error: &'a str,
+}
+
 /// The result of a completed login at the provider.
 pub struct CompletedLogin {
     /// The user's account attributes, or the reason why the claims give no account.
@@ -144,8 +152,8 @@ impl Provider {
     }
 
     /// Completes a login by validating the state, exchanging the code and verifying the ID token. `cookie` is the state cookie.
-    /// `state`, `code` and `error` are the callback's parameters.
-    pub async fn finish(&self, keys: &Keys, cookie: &str, [state, code, error]: [&str; 3]) -> Result<CompletedLogin, Fault> {
+    pub async fn finish(&self, keys: &Keys, cookie: &str, callback: Callback<'_>) -> Result<CompletedLogin, Fault> {
+        let Callback { state, code, error } = callback;
         let now = clock::millis() / 1000;
         let login = keys.open(cookie).and_then(|bytes| serde_json::from_slice::<LoginState>(&bytes).ok());
         let state_matches = |login: &LoginState| bool::from(login.state.as_bytes().ct_eq(state.as_bytes()));

@@ -1,18 +1,21 @@
 //! JWT verification: the signature, issuer, audience, nonce and validity period of the provider's tokens.
 //!
 //! Only RS256 and ES256 are accepted, each with a key of the matching type, so a token cannot downgrade the algorithm.
+//!
+//! `jsonwebtoken` reads the keys and verifies the signatures. The claims are checked here, because its `Validation` uses the system
+//! clock, accepts a list of issuers, and knows neither `azp`, `nonce` nor `iat`.
 
-use aws_lc_rs::signature::{RSA_PKCS1_2048_8192_SHA256, RsaPublicKeyComponents};
-use base64::{
-    Engine,
-    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use jsonwebtoken::{
+    Algorithm, DecodingKey,
+    jwk::{AlgorithmParameters, EllipticCurve, Jwk, PublicKeyUse},
 };
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
 use subtle::ConstantTimeEq;
 
-use crypto::signature::algorithm;
-
+/// The members of a JWK that verification reads. A provider's other members are ignored, whatever their form.
+const KEY_MEMBERS: [&str; 9] = ["kty", "kid", "alg", "use", "n", "e", "crv", "x", "y"];
 /// Tolerated clock skew, in seconds.
 const SKEW_SECS: i64 = 60;
 /// The event name that marks a back-channel logout token.
@@ -42,20 +45,8 @@ pub(super) enum TokenError {
 }
 
 /// A provider's public key as a JSON Web Key (RFC 7517).
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Key {
-    kty: String,
-    kid: Option<String>,
-    alg: Option<String>,
-    #[serde(rename = "use")]
-    purpose: Option<String>,
-    n: String,
-    e: String,
-    crv: String,
-    x: String,
-    y: String,
-}
+#[derive(Debug, Clone)]
+pub(super) struct Key(Jwk);
 
 #[derive(Debug, Deserialize)]
 struct Header {
@@ -77,32 +68,41 @@ impl Key {
     /// Parses a JWK, ignoring null members. Returns `None` for a key that is not understood, so that the rest of the set
     /// stays usable (RFC 7517, section 5).
     pub fn read(mut published: Value) -> Option<Self> {
-        published.as_object_mut()?.retain(|_, value| !value.is_null());
-        serde_json::from_value(published).ok()
-    }
-
-    fn fits(&self, header: &Header) -> bool {
-        let kind = match header.alg.as_str() {
-            "RS256" => self.kty == "RSA",
-            _ => self.kty == "EC" && self.crv == "P-256",
-        };
-        kind && self.purpose.as_deref().is_none_or(|purpose| purpose == "sig")
-            && self.alg.as_deref().is_none_or(|alg| alg == header.alg)
-            && header.kid.as_deref().is_none_or(|kid| self.kid.as_deref() == Some(kid))
-    }
-
-    fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
-        let number = |text: &str| URL_SAFE_NO_PAD.decode(text).unwrap_or_default();
-        if self.kty == "RSA" {
-            let [n, e] =
-                [number(&self.n), number(&self.e)].map(|bytes| bytes.into_iter().skip_while(|byte| *byte == 0).collect());
-            let key: RsaPublicKeyComponents<Vec<u8>> = RsaPublicKeyComponents { n, e };
-            return key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature).is_ok();
+        let members = published.as_object_mut()?;
+        members.retain(|name, value| KEY_MEMBERS.contains(&name.as_str()) && !value.is_null());
+        if !members.values().all(Value::is_string) {
+            return None;
         }
-        let point = [vec![4], number(&self.x), number(&self.y)].concat();
-        let key = algorithm::public(&format!("ecdsa-p256-sha256:{}", STANDARD.encode(point)));
-        key.is_ok_and(|key| key.verify(message, signature))
+        serde_json::from_value(published).ok().map(Self)
     }
+
+    /// Returns whether this key may verify a token with this algorithm and key ID.
+    fn fits(&self, algorithm: Algorithm, key_id: Option<&str>) -> bool {
+        let has_matching_type = match &self.0.algorithm {
+            AlgorithmParameters::RSA(_) => algorithm == Algorithm::RS256,
+            AlgorithmParameters::EllipticCurve(key) => algorithm == Algorithm::ES256 && key.curve == EllipticCurve::P256,
+            _ => false,
+        };
+        let common = &self.0.common;
+        has_matching_type
+            && common.public_key_use.as_ref().is_none_or(|purpose| *purpose == PublicKeyUse::Signature)
+            && common.key_algorithm.is_none_or(|declared| declared == algorithm.into())
+            && key_id.is_none_or(|id| common.key_id.as_deref() == Some(id))
+    }
+
+    /// Verifies a base64url signature. An RSA key must have 2,048 to 8,192 bits.
+    fn verify(&self, algorithm: Algorithm, message: &str, signature: &str) -> bool {
+        let key = match &self.0.algorithm {
+            AlgorithmParameters::RSA(key) => Ok(DecodingKey::from_rsa_raw_components(&unsigned(&key.n), &unsigned(&key.e))),
+            _ => DecodingKey::from_jwk(&self.0),
+        };
+        key.and_then(|key| jsonwebtoken::crypto::verify(signature, message.as_bytes(), &key, algorithm)).unwrap_or(false)
+    }
+}
+
+/// Decodes an RSA parameter without the leading zero bytes that some providers add, which the verifier would reject.
+fn unsigned(text: &str) -> Vec<u8> {
+    URL_SAFE_NO_PAD.decode(text).unwrap_or_default().into_iter().skip_while(|byte| *byte == 0).collect()
 }
 
 /// Verifies a token's signature against `keys` and returns its claims.
@@ -113,15 +113,17 @@ pub(super) fn verify_token(token: &str, keys: &[Key]) -> Result<Value, TokenErro
     if header.crit.is_some() {
         return Err(TokenError::Malformed);
     }
-    if !matches!(header.alg.as_str(), "RS256" | "ES256") {
-        return Err(TokenError::Algorithm);
-    }
-    let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenError::Malformed)?;
-    let mut fitting = keys.iter().filter(|key| key.fits(&header)).peekable();
+    let algorithm = match header.alg.as_str() {
+        "RS256" => Algorithm::RS256,
+        "ES256" => Algorithm::ES256,
+        _ => return Err(TokenError::Algorithm),
+    };
+    URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenError::Malformed)?;
+    let mut fitting = keys.iter().filter(|key| key.fits(algorithm, header.kid.as_deref())).peekable();
     if fitting.peek().is_none() {
         return Err(TokenError::UnknownKey);
     }
-    if !fitting.any(|key| key.verify(message.as_bytes(), &signature)) {
+    if !fitting.any(|key| key.verify(algorithm, message, signature)) {
         return Err(TokenError::Signature);
     }
     part(body)

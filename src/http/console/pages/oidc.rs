@@ -88,7 +88,7 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
     console.admit_login()?;
     let fields = Fields::parse(query.as_bytes());
     let (store, keys) = (&console.hub.store, &console.hub.keys);
-    let params = ["state", "code", "error"].map(|name| fields.get(name));
+    let params = auth::oidc::Callback { state: fields.get("state"), code: fields.get("code"), error: fields.get("error") };
     let login = provider.finish(keys, cookie(headers, COOKIE).unwrap_or_default(), params).await;
     if login.as_ref().is_err_and(|error| error.code == TOKEN) {
         login_log::record_rejection(store, keys, "", login_log::NOT_ACCEPTED).await?;

@@ -40,7 +40,7 @@ impl Provider {
             { "kty": "EC", "kid": "e", "crv": "P-256", "x": x, "y": y },
             { "kty": "OKP", "kid": "o", "crv": "Ed25519", "x": x },
         ]);
-        serde_json::from_value(keys).unwrap()
+        keys.as_array().unwrap().iter().map(|key| Key::read(key.clone()).unwrap()).collect()
     }
 
     fn sign(&self, header: &Value, claims: &Value) -> String {
@@ -104,6 +104,24 @@ fn accepts_rs256_and_es256_and_rejects_forged_tokens() {
     assert_eq!(verify_token(&format!("{head}.{other}.{signature}"), &provider.keys()), Err(TokenError::Signature));
     for broken in ["", ".", "..", "a.b.c", "a.b.c.d", &good[..good.len() - 8]] {
         assert!(verify_token(broken, &provider.keys()).is_err(), "{broken}");
+    }
+}
+
+#[test]
+fn a_key_must_be_meant_for_the_signature_and_may_have_odd_members() {
+    let provider = Provider::new();
+    let token = provider.sign(&json!({ "alg": "RS256" }), &claims());
+    for (name, value, expected) in [
+        ("n", json!(text(&[vec![0], provider.modulus()].concat())), Ok(claims())),
+        ("x5c", json!("not a list"), Ok(claims())),
+        ("use", json!("enc"), Err(TokenError::UnknownKey)),
+        ("alg", json!("PS256"), Err(TokenError::UnknownKey)),
+        ("alg", json!("new"), Err(TokenError::UnknownKey)),
+        ("kty", json!("oct"), Err(TokenError::UnknownKey)),
+    ] {
+        let mut key = json!({ "kty": "RSA", "n": text(&provider.modulus()), "e": "AQAB" });
+        key[name] = value;
+        assert_eq!(verify_token(&token, &[Key::read(key).unwrap()]), expected, "{name}");
     }
 }
 
