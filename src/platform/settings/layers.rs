@@ -1,7 +1,7 @@
 //! The sources of settings (defaults, file, environment) and their precedence.
 
 use std::{
-    ffi::OsString,
+    ffi::{OsStr, OsString},
     path::{Path, PathBuf},
 };
 
@@ -18,7 +18,7 @@ pub fn default_file() -> Option<PathBuf> {
 
 /// Merges the defaults, the file and the environment, in increasing precedence. Command-line flags are applied later.
 pub(super) fn merged(file: Option<&Path>) -> Result<config::Config, Vec<Fault>> {
-    let faults: Vec<Fault> = std::env::vars_os().filter_map(check_utf8_variable).collect();
+    let faults: Vec<Fault> = std::env::vars_os().filter_map(|(name, value)| check_utf8_variable(name, &value)).collect();
     if !faults.is_empty() {
         return Err(faults);
     }
@@ -59,7 +59,7 @@ pub(super) fn layer_of(path: &Path) -> Result<Vec<Box<dyn config::Source + Send 
 
 /// Returns an error if a `CIVILHUB__` variable is not valid UTF-8. It names only the variable, because the library's message
 /// quotes the value, which may contain a password.
-pub(super) fn check_utf8_variable((name, value): (OsString, OsString)) -> Option<Fault> {
+pub(super) fn check_utf8_variable(name: OsString, value: &OsStr) -> Option<Fault> {
     let name =
         name.into_string().ok().filter(|name| name.to_uppercase().starts_with("CIVILHUB__") && value.to_str().is_none())?;
     Some(config_error(&format!("the variable `{name}` is not valid UTF-8"), None).hint("save the file that sets it as UTF-8"))

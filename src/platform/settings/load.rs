@@ -136,7 +136,7 @@ impl Config {
         !self.keys.file.as_os_str().is_empty() || self.key_file().exists()
     }
 
-    /// Returns an error if an earlier version created the SQLite database outside the data directory. The hub would otherwise
+    /// Returns an error if version 0.1 created the SQLite database outside the data directory. The hub would otherwise
     /// start with an empty database but its old keys and bus.
     fn misplaced_store(&self) -> Option<Fault> {
         let old_path = sqlite::misplaced(&self.hub.data.join("hub.db")).filter(|_| self.store.url.is_empty())?;

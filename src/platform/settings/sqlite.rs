@@ -2,15 +2,20 @@
 
 use std::path::{Path, PathBuf};
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode_byte, utf8_percent_encode};
+
+/// The ASCII characters that are escaped in a path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
 /// Returns the `sqlite://` URL of a file.
 pub fn url(file: &Path) -> String {
     let mut url = "sqlite://".to_owned();
     for c in file.to_string_lossy().chars() {
         // URL normalisation drops the segment before `/../`, even if it is a symlink or another `..`.
-        let goes_up = c == '/' && url.ends_with("..");
-        if goes_up || c.is_ascii() && !c.is_ascii_alphanumeric() && !"/-._~".contains(c) {
-            url.push('%');
-            url.push_str(&hex::encode_upper(c.to_string()));
+        if c == '/' && url.ends_with("..") {
+            url.push_str(percent_encode_byte(b'/'));
+        } else if c.is_ascii() {
+            url.extend(utf8_percent_encode(c.encode_utf8(&mut [0]), ESCAPED));
         } else {
             url.push(c);
         }
@@ -20,18 +25,11 @@ pub fn url(file: &Path) -> String {
 
 /// Returns the file path of a SQLite URL, or `None` for the URL of another database.
 pub fn file(url: &str) -> Option<PathBuf> {
-    let mut parts = url.strip_prefix("sqlite:")?.trim_start_matches("//").split('?').next()?.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let encoded = part.split_at_checked(2).and_then(|(digits, rest)| Some((hex::decode(digits).ok()?, rest)));
-        let (byte, rest) = encoded.unwrap_or_else(|| (vec![b'%'], part));
-        bytes.extend(byte);
-        bytes.extend_from_slice(rest.as_bytes());
-    }
-    String::from_utf8(bytes).ok().map(PathBuf::from)
+    let path = url.strip_prefix("sqlite:")?.trim_start_matches("//").split('?').next()?;
+    percent_decode_str(path).decode_utf8().ok().map(|path| PathBuf::from(&*path))
 }
 
-/// Returns the path at which the released version created the database instead of `missing`, if it exists. That version
+/// Returns the path at which version 0.1 created the database instead of `missing`, if it exists. That version
 /// parsed the path as a URL without escaping it.
 pub(super) fn misplaced(missing: &Path) -> Option<PathBuf> {
     let parsed = ::url::Url::parse(&format!("sqlite://{}", missing.display())).ok()?;

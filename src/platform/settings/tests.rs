@@ -153,10 +153,10 @@ fn syntax_error_has_a_line_number_and_quotes_nothing() {
 #[test]
 fn a_variable_in_gbk_is_named_and_not_quoted() {
     let gbk = || OsString::from_vec(b"postgres://hub:geheim@db/\xc3\xf1\xd5\xfe".to_vec());
-    let message = check_utf8_variable(("CIVILHUB__STORE__URL".into(), gbk())).unwrap().to_string();
+    let message = check_utf8_variable("CIVILHUB__STORE__URL".into(), &gbk()).unwrap().to_string();
     assert!(message.contains("`CIVILHUB__STORE__URL`") && !message.contains("geheim"), "{message}");
-    assert!(check_utf8_variable(("OLDPWD".into(), gbk())).is_none());
-    assert!(check_utf8_variable(("CIVILHUB__HUB__DATA".into(), "民政".into())).is_none());
+    assert!(check_utf8_variable("OLDPWD".into(), &gbk()).is_none());
+    assert!(check_utf8_variable("CIVILHUB__HUB__DATA".into(), "民政".as_ref()).is_none());
 }
 
 /// The path must be rejected before any keys are created in it.

@@ -167,7 +167,7 @@ async fn repair_does_not_revive_messages_of_a_dropped_keyspace() {
     let bus = open(&dir).await;
     bus.publish(messages(0, 2, 10)).await;
     bus.close().await;
-    // Open the folder as the released version did.
+    // Open the folder as version 0.1 did.
     std::fs::remove_dir_all(dir.join("keyspaces/0")).unwrap();
     drop(fjall::Database::builder(&dir).open().unwrap().keyspace("bus", fjall::KeyspaceCreateOptions::default).unwrap());
     let bus = open(&dir).await;

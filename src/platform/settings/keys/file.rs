@@ -88,7 +88,7 @@ impl Keys {
         }
         if let Some(previous) = &self.previous {
             text.push_str(&format!(
-                "\n# Until `civilhub keys rotate --finish` has sealed and signed everything anew.\n[before]\naes = \"{}\"\nledger = \"{}\"\n",
+                "\n# Until `civilhub keys rotate --finish` has encrypted and signed everything again.\n[before]\naes = \"{}\"\nledger = \"{}\"\n",
                 hex::encode(previous.aes),
                 hex::encode(previous.ledger.as_bytes())
             ));
