@@ -9,3 +9,4 @@ pub mod clock;
 pub mod event;
 pub mod opaque;
 pub mod schema;
+pub mod toml_reader;

@@ -179,7 +179,7 @@ fn find_duplicate_code(all: &[(Partner, Option<String>)], previous: PreviousVers
 
 /// Builds the error for a duplicate provider code.
 fn duplicate_code_error(partner: &Partner) -> Fault {
-    Fault::new(file::reader::INVALID, "another partner already uses this provider code")
+    Fault::new(file::codes::INVALID, "another partner already uses this provider code")
         .in_file(format!("{}.toml", partner.slug))
         .at_column("code")
         .expected("a unique `code` under [provider]")

@@ -2,38 +2,22 @@
 
 use std::{fmt, net::IpAddr, str::FromStr};
 
+use ipnet::IpNet;
+
 /// An IPv4 or IPv6 network in CIDR notation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Network {
-    base: u128,
-    prefix: u8,
-    v4: bool,
-}
+pub struct Network(IpNet);
 
 impl Network {
     /// Returns whether the address is in this network. The caller must unwrap IPv4-mapped IPv6 addresses first.
     pub fn contains(&self, address: IpAddr) -> bool {
-        let (bits, v4) = widen(address);
-        v4 == self.v4 && (bits ^ self.base) & mask(self.prefix) == 0
+        self.0.contains(&address)
     }
 
     /// Whether every address of this range is in `outer`.
     pub fn is_within(&self, outer: &Self) -> bool {
-        self.v4 == outer.v4 && self.prefix >= outer.prefix && (self.base ^ outer.base) & mask(outer.prefix) == 0
+        outer.0.contains(&self.0)
     }
-}
-
-/// Converts an address to 128 bits and an is-IPv4 flag. IPv4 uses the upper 32 bits, so prefixes count from the same end for
-/// both families.
-fn widen(address: IpAddr) -> (u128, bool) {
-    match address {
-        IpAddr::V4(v4) => (u128::from(v4.to_bits()) << 96, true),
-        IpAddr::V6(v6) => (v6.to_bits(), false),
-    }
-}
-
-fn mask(prefix: u8) -> u128 {
-    u128::MAX.checked_shl(128 - u32::from(prefix)).unwrap_or(0)
 }
 
 impl FromStr for Network {
@@ -46,22 +30,16 @@ impl FromStr for Network {
             Some((address, prefix)) => (address, Some(prefix.parse::<u8>().map_err(|_| FORM)?)),
             None => (text, None),
         };
+        // The parser of `ipnet` would accept leading zeros, which other programs read as octal.
         let address: IpAddr = address.parse().map_err(|_| FORM)?;
-        let (base, v4) = widen(address);
-        let max_prefix = if v4 { 32 } else { 128 };
-        let prefix = prefix.unwrap_or(max_prefix);
-        if prefix > max_prefix || base & !mask(prefix) != 0 {
-            return Err(FORM);
-        }
-        Ok(Self { base, prefix, v4 })
+        let network = prefix.map_or_else(|| Ok(address.into()), |prefix| IpNet::new(address, prefix)).map_err(|_| FORM)?;
+        if network.network() == address { Ok(Self(network)) } else { Err(FORM) }
     }
 }
 
 impl fmt::Display for Network {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let address =
-            if self.v4 { IpAddr::from(((self.base >> 96) as u32).to_be_bytes()) } else { IpAddr::from(self.base.to_be_bytes()) };
-        write!(f, "{address}/{}", self.prefix)
+        write!(f, "{}", self.0)
     }
 }
 

@@ -142,7 +142,7 @@ fn insert(tree: &mut FxHashMap<String, Node>, rest: &str, path: &str, form: Form
     }
 }
 
-/// The state of one projection pass over a record.
+/// The state of the projection of one record.
 struct Walk<'a> {
     context: &'a MaskingContext<'a>,
     withheld: &'a mut Withheld,

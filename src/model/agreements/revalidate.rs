@@ -126,7 +126,7 @@ fn narrowed<R: Serialize + Clone>(in_force: Vec<&Agreement>, copy: &Event<R>, mu
     Some(Some(copy))
 }
 
-/// Returns whether a possibly truncated division code may lie under the prefix `digits`.
+/// Returns whether a possibly truncated division code may start with the prefix `digits`.
 fn may_be_below(code: &str, digits: &str) -> bool {
     code.starts_with(digits) || digits.starts_with(division::stem(code))
 }

@@ -348,7 +348,7 @@ fn accepts_padded_divisions_and_rejects_keys_of_other_transports() {
     let mailbox = "slug = \"m\"\nname = \"m\"\n[transport]\nkind = \"mailbox\"\ntoken = \"${T}\"\nurl = \"https://x.example/\"\n";
     let (_guard, dir) = folder(&[("m.toml", mailbox)]);
     let faults = Agreements::load(&dir, &AgreementKeys::new([7; 32]).with_lookup(|_| Some("short".to_owned()))).unwrap_err();
-    assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), [file::reader::UNKNOWN_KEY, file::SECRET]);
+    assert_eq!(faults.iter().map(|fault| fault.code).collect::<Vec<_>>(), [file::codes::UNKNOWN_KEY, file::SECRET]);
 }
 
 #[test]

@@ -5,31 +5,18 @@
 
 use std::path::Path;
 
-use super::{codes, division, text::half_width};
-use errors::{Code, Fault};
+use super::{
+    added_row::{AddedRow, fault},
+    codes, division,
+    text::half_width,
+};
+use errors::Fault;
 use files::text_file;
 
-/// A file of added divisions or banks is invalid.
-pub const BAD_ADDITION: Code = Code::new(1048);
+pub use super::added_row::BAD_ADDITION;
 
 /// The maximum number of errors reported per file. A spreadsheet can corrupt a whole column of codes at once.
 const MAX_REPORTED_ERRORS: usize = 20;
-
-/// A row of an additions file. Extra columns are ignored.
-pub(super) struct AddedRow {
-    pub(super) code: String,
-    pub(super) name: String,
-    /// The division's previous code (`since` is the first year of the new code). Empty if the row has none.
-    pub(super) old_code: String,
-    pub(super) since: String,
-    row: u64,
-}
-
-impl AddedRow {
-    pub(super) fn row_error(&self, message: &str, expected: &str) -> Fault {
-        fault(message).at_row(self.row).expected(expected)
-    }
-}
 
 type Add = fn(Vec<AddedRow>) -> Result<(), Vec<Fault>>;
 
@@ -49,11 +36,6 @@ pub fn load(folder: &Path) -> Result<(), Vec<Fault>> {
         }
     }
     if faults.is_empty() { Ok(()) } else { Err(faults) }
-}
-
-fn fault(message: impl Into<String>) -> Fault {
-    Fault::new(BAD_ADDITION, message)
-        .hint("write the header `code,name_zh` and then one line per entry. In a spreadsheet, format the codes as text")
 }
 
 fn read(path: &Path) -> Result<Vec<AddedRow>, Vec<Fault>> {

@@ -11,7 +11,7 @@ use std::{
 use rustc_hash::FxHashMap;
 use serde::Deserialize;
 
-use super::{InvalidValue, additions::AddedRow, text};
+use super::{InvalidValue, added_row::AddedRow, text};
 use errors::{Code, Fault};
 
 /// A value is not in its code list.

@@ -10,7 +10,7 @@ use std::{
 
 use rustc_hash::FxHashMap;
 
-use super::{InvalidValue, additions::AddedRow, text};
+use super::{InvalidValue, added_row::AddedRow, text};
 use errors::{Code, Fault};
 
 mod successors;

@@ -8,6 +8,7 @@ use std::{borrow::Cow, fmt};
 
 use errors::{Code, Fault};
 
+mod added_row;
 pub mod additions;
 pub mod amount_units;
 pub mod bank;

@@ -4,13 +4,10 @@
 //! A record's timestamp becomes the start of its day plus the file number in milliseconds. Loads, rereads and receivers treat
 //! it like any other timestamp, and it depends only on the file name.
 
-use super::{
-    AdapterSpec, ObjectSpec, SourceKind,
-    reader::{Table, TomlReader},
-};
+use super::{AdapterSpec, ObjectSpec, SourceKind};
 use errors::{Code, Fault};
 use mapping::{Mapped, Row};
-use model::clock;
+use model::{clock, toml_reader::Section};
 use sources::COUNTED_FROM;
 
 /// The `[counter]` table is invalid.
@@ -114,12 +111,11 @@ impl FileCounter {
 }
 
 /// Parses and validates the optional `[counter]` table.
-pub(super) fn read(reader: &mut TomlReader<'_>, root: &Table<'_>, kind: Option<SourceKind>) -> Option<FileCounter> {
-    let table = reader.optional_table(root, "counter")?;
-    reader.reject_unknown_keys(&table, &["names", "from"]);
-    let (texts, day) = (reader.list(&table, "names"), reader.text(&table, "from"));
-    let mut report = |key: &str, message: &str, expected: &str| {
-        reader.add_error_at(&table, key, COUNTER_INVALID, message.to_owned(), expected);
+pub(super) fn read(root: &Section<'_>, kind: Option<SourceKind>) -> Option<FileCounter> {
+    let table = root.section("counter", &["names", "from"])?;
+    let (texts, day) = (table.required_texts("names"), table.text("from"));
+    let report = |key: &str, message: &str, expected: &str| {
+        table.report_error(COUNTER_INVALID, key, message, expected);
     };
     if kind.is_some_and(|kind| kind != SourceKind::File) {
         report("names", "`[counter]` is only supported for file sources", "no `[counter]`, or a source of kind `file`");

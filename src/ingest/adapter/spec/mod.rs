@@ -29,7 +29,6 @@ mod counter;
 mod folders;
 mod objects;
 mod program;
-mod reader;
 mod removed_rows;
 mod settings;
 mod versions;

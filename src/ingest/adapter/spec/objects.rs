@@ -5,29 +5,25 @@ use std::{collections::BTreeSet, path::Path};
 use super::{
     ObjectSpec, SPEC_PROGRAM_MISSING, SPEC_VALUE,
     program::{CompileMode, MappingScript},
-    read_bounded,
-    reader::{self, TomlReader},
-    versions,
+    read_bounded, versions,
 };
 use mapping::MapContext;
+use model::toml_reader::Section;
 use sources::NAME_COUNTS;
 
-pub(super) fn objects(
-    reader: &mut TomlReader<'_>,
-    root: &reader::Table<'_>,
-    dir: &Path,
-    context: &MapContext,
-    mode: CompileMode,
-) -> Vec<ObjectSpec> {
+pub(super) fn objects(root: &Section<'_>, dir: &Path, context: &MapContext, mode: CompileMode) -> Vec<ObjectSpec> {
     let mut objects: Vec<ObjectSpec> = Vec::new();
-    for table in reader.tables(root, "object") {
-        let Some(object) = object(reader, &table, dir, context, mode) else { continue };
+    let tables = root.open_sections("object");
+    if tables.is_empty() {
+        root.report_error(SPEC_VALUE, "object", "there is no `[[object]]`", "at least one table");
+    }
+    for table in tables {
+        let Some(object) = object(&table, dir, context, mode) else { continue };
         // Samples and programs are found by the name in lower case.
         if objects.iter().any(|other| other.name.to_lowercase() == object.name.to_lowercase()) {
-            reader.add_error_at(
-                &table,
-                "name",
+            table.report_error(
                 SPEC_VALUE,
+                "name",
                 format!("the object `{}` is defined twice", object.name),
                 "names that differ in more than case",
             );
@@ -37,27 +33,20 @@ pub(super) fn objects(
     objects
 }
 
-fn object(
-    reader: &mut TomlReader<'_>,
-    table: &reader::Table<'_>,
-    dir: &Path,
-    context: &MapContext,
-    mode: CompileMode,
-) -> Option<ObjectSpec> {
-    let name = reader.text(table, "name");
-    let key = reader.list(table, "key");
-    let declared = versions::read(reader, table);
-    let sequence = reader.optional_text(table, "sequence");
-    let program = reader.optional_text(table, "program");
-    let mut options = reader::to_plain_table(table);
+fn object(table: &Section<'_>, dir: &Path, context: &MapContext, mode: CompileMode) -> Option<ObjectSpec> {
+    let name = table.text("name");
+    let key = table.required_texts("key");
+    let declared = versions::read(table);
+    let sequence = table.optional_text("sequence");
+    let program = table.optional_text("program");
+    let mut options = table.to_plain_table();
     options.retain(|name, _| !["name", "program", "key", "datasets", "sequence"].contains(&name));
     let name = name?;
     let file = program.unwrap_or_else(|| format!("{}.vrl", name.to_lowercase()));
     if file.contains(['/', '\\']) {
-        reader.add_error_at(
-            table,
-            "program",
+        table.report_error(
             SPEC_VALUE,
+            "program",
             format!("the mapping script `{file}` is outside the adapter's folder"),
             "the name of a file in the adapter's folder",
         );
@@ -65,33 +54,26 @@ fn object(
     }
     let program = dir.join(&file);
     let (datasets, versions) = declared.clone().unwrap_or_default();
-    let mapper = compile(reader, table, &program, MapContext { datasets, versions, ..context.clone() }, mode);
+    let mapper = compile(table, &program, MapContext { datasets, versions, ..context.clone() }, mode);
     let (datasets, versions) = declared?;
     let columns_of_others = BTreeSet::new();
     Some(ObjectSpec { name, program, key: key?, datasets, versions, sequence, options, mapper: mapper?, columns_of_others })
 }
 
-fn compile(
-    reader: &mut TomlReader<'_>,
-    table: &reader::Table<'_>,
-    program: &Path,
-    context: MapContext,
-    mode: CompileMode,
-) -> Option<MappingScript> {
+fn compile(table: &Section<'_>, program: &Path, context: MapContext, mode: CompileMode) -> Option<MappingScript> {
     if !program.exists() {
-        let field = if table.contains_key("program") { "program" } else { "name" };
+        let field = if table.get("program").is_some() { "program" } else { "name" };
         let shown = program.display();
-        reader.add_error_at(
-            table,
-            field,
+        table.report_error(
             SPEC_PROGRAM_MISSING,
+            field,
             format!("the mapping script `{shown}` is missing"),
             "a VRL script with that name, or the key `program`",
         );
         return None;
     }
     let compiled = read_bounded(program).and_then(|text| MappingScript::new(text, program.display().to_string(), context, mode));
-    compiled.map_err(|faults| reader.add(faults)).ok()
+    compiled.map_err(|faults| faults.into_iter().for_each(|fault| table.report.push(fault))).ok()
 }
 
 /// Passes the ignored columns to the workbook decoder, so that it does not validate cells that are never read.

@@ -2,20 +2,31 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
+use toml::de::DeTable;
+
 use super::{
-    AdapterSpec, SPEC_VALUE, SourceKind, columns, counter, folder_fingerprint,
+    AdapterSpec, SPEC_SYNTAX, SPEC_UNKNOWN_KEY, SPEC_VALUE, SourceKind, columns, counter, folder_fingerprint,
     objects::{flag_file_name_use, objects, pass_ignored_columns},
     program::CompileMode,
-    read_bounded,
-    reader::{self, TomlReader},
-    removed_rows,
+    read_bounded, removed_rows,
 };
 use errors::Fault;
 use mapping::MapContext;
-use model::{china::codes::CodeList, clock, event::System};
+use model::{
+    china::codes::CodeList,
+    clock,
+    event::System,
+    toml_reader::{Dialect, ErrorCollector, Section, with_suggestion},
+};
 
 /// The poll interval of an adapter that does not set one.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(15 * 60);
+
+/// How `adapter.toml` is read.
+const DIALECT: Dialect =
+    Dialect { unknown_key: SPEC_UNKNOWN_KEY, missing: SPEC_VALUE, invalid: SPEC_VALUE, trims_strings: false };
+/// The top-level tables allowed in `adapter.toml`.
+const ROOT_KEYS: [&str; 7] = ["system", "source", "schedule", "counter", "object", "codes", "ignore"];
 
 impl AdapterSpec {
     /// Loads and compiles the adapter in `dir`. Reports all errors of its files at once.
@@ -27,9 +38,17 @@ impl AdapterSpec {
         let file = dir.join("adapter.toml");
         let shown = file.display().to_string();
         let text = read_bounded(&file)?;
-        let mut reader = TomlReader::new(&shown, &text);
-        let spec = build(&mut reader, dir, mode);
-        let faults = reader.into_faults();
+        let (document, errors) = DeTable::parse_recoverable(&text);
+        if !errors.is_empty() {
+            let fault = |error: &toml::de::Error| {
+                let fault = Fault::new(SPEC_SYNTAX, error.message().replace('\n', "; ")).in_file(shown.as_str());
+                files::text_file::at_toml(fault, &text, error)
+            };
+            return Err(errors.iter().map(fault).collect());
+        }
+        let report = ErrorCollector::new(&shown, &text, DIALECT);
+        let spec = build(&Section::new(&report, document.get_ref(), "the adapter file", 0..0, &ROOT_KEYS), dir, mode);
+        let faults = report.into_faults();
         match spec {
             Some(spec) if faults.is_empty() => Ok(spec),
             _ => Err(faults),
@@ -37,23 +56,22 @@ impl AdapterSpec {
     }
 }
 
-fn build(reader: &mut TomlReader<'_>, dir: &Path, mode: CompileMode) -> Option<AdapterSpec> {
-    let root = reader.root()?;
-    reader.reject_unknown_keys(&root, &["system", "source", "schedule", "counter", "object", "codes", "ignore"]);
-    let system = reader.table(&root, "system")?;
-    reader.reject_unknown_keys(&system, &["slug", "name", "owner"]);
-    let slug = slug(reader, &system, dir);
-    let name = reader.text(&system, "name");
-    let owner = reader.text(&system, "owner");
-    let source = reader.table(&root, "source");
-    let kind = source.as_ref().and_then(|source| kind(reader, source));
-    let every = every(reader, &root);
-    let audited = audited(reader, &root);
-    let counter = counter::read(reader, &root, kind);
-    let codes = codes(reader, &root);
-    let ignore = reader.string_pairs(&root, "ignore");
+fn build(root: &Section<'_>, dir: &Path, mode: CompileMode) -> Option<AdapterSpec> {
+    require_table(root, "system");
+    let system = root.section("system", &["slug", "name", "owner"])?;
+    let slug = slug(&system, dir);
+    let name = system.text("name");
+    let owner = system.text("owner");
+    require_table(root, "source");
+    let source = root.open_section("source");
+    let kind = source.as_ref().and_then(kind);
+    let every = every(root);
+    let audited = audited(root);
+    let counter = counter::read(root, kind);
+    let codes = codes(root);
+    let ignore = root.string_pairs("ignore");
     let context = MapContext { system: slug.clone(), codes, ..MapContext::default() };
-    let mut objects = objects(reader, &root, dir, &context, mode);
+    let mut objects = objects(root, dir, &context, mode);
     objects.iter_mut().for_each(|object| pass_ignored_columns(object, &ignore));
     objects.iter_mut().for_each(flag_file_name_use);
     columns::compare_layouts(&mut objects);
@@ -69,7 +87,7 @@ fn build(reader: &mut TomlReader<'_>, dir: &Path, mode: CompileMode) -> Option<A
         owner: owner?,
         dir: dir.to_owned(),
         kind: kind?,
-        source: reader::to_plain_table(&source?),
+        source: source?.to_plain_table(),
         every,
         audited,
         counter,
@@ -80,24 +98,28 @@ fn build(reader: &mut TomlReader<'_>, dir: &Path, mode: CompileMode) -> Option<A
     })
 }
 
-fn slug(reader: &mut TomlReader<'_>, system: &reader::Table<'_>, dir: &Path) -> String {
+fn require_table(root: &Section<'_>, key: &str) {
+    if root.get(key).is_none() {
+        root.missing(key, &format!("`[{key}]`"));
+    }
+}
+
+fn slug(system: &Section<'_>, dir: &Path) -> String {
     let folder = dir.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    if let Some(slug) = reader.text(system, "slug")
+    if let Some(slug) = system.text("slug")
         && slug != folder
     {
-        reader.add_error_at(
-            system,
-            "slug",
+        system.report_error(
             SPEC_VALUE,
+            "slug",
             format!("the slug `{slug}` does not match the folder name"),
             &format!("`{folder}`"),
         );
     }
     if folder.is_empty() || !folder.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-') {
-        reader.add_error_at(
-            system,
-            "slug",
+        system.report_error(
             SPEC_VALUE,
+            "slug",
             format!("the folder name `{folder}` is not a valid slug"),
             "lower-case letters, digits and hyphens",
         );
@@ -105,31 +127,24 @@ fn slug(reader: &mut TomlReader<'_>, system: &reader::Table<'_>, dir: &Path) -> 
     folder
 }
 
-fn kind(reader: &mut TomlReader<'_>, source: &reader::Table<'_>) -> Option<SourceKind> {
-    let name = reader.text(source, "kind")?;
+fn kind(source: &Section<'_>) -> Option<SourceKind> {
+    let name = source.text("kind")?;
     let kind = SourceKind::NAMES.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind);
     if kind.is_none() {
         let known = SourceKind::NAMES.map(|(known, _)| known);
-        reader.add_error_at(
-            source,
-            "kind",
-            SPEC_VALUE,
-            format!("unknown source kind `{name}`"),
-            &reader::suggestion(&name, &known),
-        );
+        let fault = source.report.at(SPEC_VALUE, &source.get("kind")?.span(), format!("unknown source kind `{name}`"));
+        source.report.push(with_suggestion(fault, &name, &known));
     }
     kind
 }
 
-fn every(reader: &mut TomlReader<'_>, root: &reader::Table<'_>) -> Duration {
-    let Some(schedule) = reader.optional_table(root, "schedule") else { return DEFAULT_POLL_INTERVAL };
-    reader.reject_unknown_keys(&schedule, &["every", "audit"]);
-    let Some(text) = reader.optional_text(&schedule, "every") else { return DEFAULT_POLL_INTERVAL };
+fn every(root: &Section<'_>) -> Duration {
+    let Some(schedule) = root.section("schedule", &["every", "audit"]) else { return DEFAULT_POLL_INTERVAL };
+    let Some(text) = schedule.optional_text("every") else { return DEFAULT_POLL_INTERVAL };
     clock::duration(&text).filter(|every| *every >= Duration::from_secs(1)).unwrap_or_else(|| {
-        reader.add_error_at(
-            &schedule,
-            "every",
+        schedule.report_error(
             SPEC_VALUE,
+            "every",
             format!("`{text}` is not a valid interval"),
             "a number with `s`, `m`, `h` or `d`, such as `15m`, at least `1s`",
         );
@@ -137,25 +152,22 @@ fn every(reader: &mut TomlReader<'_>, root: &reader::Table<'_>) -> Duration {
     })
 }
 
-fn audited(reader: &mut TomlReader<'_>, root: &reader::Table<'_>) -> bool {
-    let Some(schedule) = reader.optional_table(root, "schedule") else { return true };
-    match reader.optional_text(&schedule, "audit").as_deref() {
+fn audited(root: &Section<'_>) -> bool {
+    let Some(schedule) = root.open_section("schedule") else { return true };
+    match schedule.optional_text("audit").as_deref() {
         None | Some("nightly") => true,
         Some("never") => false,
         Some(other) => {
             let message = format!("`{other}` is not a valid audit schedule");
-            reader.add_error_at(&schedule, "audit", SPEC_VALUE, message, "`nightly` or `never`");
+            schedule.report_error(SPEC_VALUE, "audit", message, "`nightly` or `never`");
             true
         }
     }
 }
 
-fn codes(reader: &mut TomlReader<'_>, root: &reader::Table<'_>) -> BTreeMap<String, Arc<CodeList>> {
-    let Some(codes) = reader.optional_table(root, "codes") else { return BTreeMap::new() };
-    let names: Vec<String> = codes.keys().map(|name| name.get_ref().to_string()).collect();
-    let lists = names.into_iter().map(|name| {
-        let pairs = reader.string_pairs(&codes, &name);
-        (name.clone(), Arc::new(CodeList::translation(&name, pairs)))
-    });
+fn codes(root: &Section<'_>) -> BTreeMap<String, Arc<CodeList>> {
+    let Some(codes) = root.open_section("codes") else { return BTreeMap::new() };
+    let lists =
+        codes.entries().map(|(name, ..)| (name.to_owned(), Arc::new(CodeList::translation(name, codes.string_pairs(name)))));
     lists.collect()
 }

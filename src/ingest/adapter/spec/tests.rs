@@ -101,7 +101,7 @@ fn reports_every_error_with_its_line() {
         (SPEC_UNKNOWN_KEY, Some(25)),
         (SPEC_UNKNOWN_KEY, Some(4)),
         (SPEC_VALUE, Some(2)),
-        (SPEC_VALUE, Some(2)),
+        (SPEC_VALUE, Some(1)),
         (SPEC_VALUE, Some(7)),
         (SPEC_VALUE, Some(11)),
         (SPEC_VALUE, Some(17)),

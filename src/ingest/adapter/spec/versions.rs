@@ -10,24 +10,22 @@ use model::{
         SchemaRegistry,
         registry::{COMPATIBILITY_HINT, NO_SUCCESSOR, UNKNOWN_SCHEMA},
     },
+    toml_reader::Section,
 };
 
-use super::{
-    AdapterSpec, ObjectSpec, SPEC_VALUE,
-    reader::{Table, TomlReader},
-};
+use super::{AdapterSpec, ObjectSpec, SPEC_VALUE};
 
 /// Parses an object's `datasets` into the dataset names and the versions above 1.
-pub(super) fn read(reader: &mut TomlReader<'_>, table: &Table<'_>) -> Option<(Vec<Dataset>, BTreeMap<Dataset, u32>)> {
+pub(super) fn read(table: &Section<'_>) -> Option<(Vec<Dataset>, BTreeMap<Dataset, u32>)> {
     let (mut datasets, mut versions) = (Vec::new(), BTreeMap::new());
-    for declared in reader.list(table, "datasets")? {
+    for declared in table.required_texts("datasets")? {
         let (name, version) = declared.split_once('/').unwrap_or((declared.as_str(), "v1"));
         let dataset = Dataset::from(name);
         match version.strip_prefix('v').and_then(|major| major.parse::<u32>().ok()) {
             Some(major @ 1..) if *versions.entry(dataset.clone()).or_insert(major) == major => {}
             _ => {
                 let expected = "one version of each dataset, such as `person` or `person/v2`";
-                reader.add_error_at(table, "datasets", SPEC_VALUE, format!("`{declared}` has an invalid version"), expected);
+                table.report_error(SPEC_VALUE, "datasets", format!("`{declared}` has an invalid version"), expected);
             }
         }
         datasets.push(dataset);

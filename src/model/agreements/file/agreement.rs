@@ -7,8 +7,8 @@ use time::Date;
 use toml::de::DeValue;
 
 use super::{
+    codes::{INVALID, MISSING},
     provider::kinds,
-    reader::{INVALID, MISSING, Section, with_suggestion},
 };
 use crate::agreements::{
     ValidationContext,
@@ -16,6 +16,7 @@ use crate::agreements::{
     masking::Form,
     plan::ProjectionPlan,
 };
+use crate::toml_reader::{Section, with_suggestion};
 use errors::{Code, Fault};
 
 /// The agreement names a dataset that does not exist.

@@ -5,10 +5,11 @@ use std::{path::PathBuf, time::Duration};
 use secrecy::ExposeSecret;
 
 use super::{
+    codes::{INVALID, MISSING},
     lookup::{SecretResolver, relative_to_file},
-    reader::{INVALID, MISSING, Section},
 };
 use crate::agreements::{network::Network, partner::QueryEndpoint};
+use crate::toml_reader::Section;
 
 /// Parses the `[query]` endpoint. An unset URL variable is not an error: queries then wait in the mailbox.
 pub(super) fn query(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<QueryEndpoint> {

@@ -7,8 +7,8 @@ use std::{
 
 use secrecy::{ExposeSecret, SecretString};
 
-use super::reader::Section;
 use crate::agreements::{keys::AgreementKeys, partner::Unreachable};
+use crate::toml_reader::Section;
 use errors::Code;
 
 /// A secret is missing: its variable is not set, or its file cannot be read.

@@ -5,22 +5,25 @@ use std::{cell::RefCell, collections::BTreeMap, num::NonZeroU32, path::Path};
 use toml::de::DeTable;
 
 use super::{ValidationContext, keys::AgreementKeys, partner::Partner};
-use crate::event::unlike_numbers;
+use crate::{
+    event::unlike_numbers,
+    toml_reader::{ErrorCollector, Section},
+};
 use crypto::sha::sha256;
 use errors::{Code, Fault};
 
 pub mod agreement;
+pub mod codes;
 mod endpoint;
 mod lookup;
 mod provider;
-pub mod reader;
 mod transport;
 
 pub use lookup::SECRET;
 
+use codes::{DIALECT, INVALID};
 use endpoint::{networks, query};
 use lookup::SecretResolver;
-use reader::{ErrorCollector, INVALID, Section};
 use transport::{mailbox_only, transport};
 
 /// The file is not TOML.
@@ -61,7 +64,7 @@ pub(super) fn read(
         let fault = Fault::new(SYNTAX, format!("invalid TOML: {}", error.message())).in_file(&shown);
         vec![files::text_file::at_toml(fault, text, &error)]
     })?;
-    let report = ErrorCollector::new(&shown, text);
+    let report = ErrorCollector::new(&shown, text, DIALECT);
     let section = Section::new(&report, root.get_ref(), "the partner file", 0..0, &ROOT_KEYS);
     let stem = file.file_stem().and_then(|stem| stem.to_str()).unwrap_or_default();
     let slug = section.text("slug").unwrap_or_default();

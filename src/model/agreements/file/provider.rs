@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::reader::{INVALID, MISSING, Section};
+use super::codes::{INVALID, MISSING};
+use crate::toml_reader::Section;
 use crate::{
     agreements::{
         agreement::{Agreement, DisclosureMode},

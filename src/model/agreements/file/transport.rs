@@ -6,11 +6,12 @@ use secrecy::ExposeSecret;
 
 use super::{
     UNSUPPORTED_FORM,
+    codes::{INVALID, MISSING},
     endpoint::{networks, public_keys, server},
     lookup::{SECRET, SecretResolver, relative_to_file, resolve_url, secrets},
-    reader::{INVALID, MISSING, Section},
 };
 use crate::agreements::partner::{Files, Mailbox, QueryEndpoint, Signing, Transport, Unreachable, Webhook};
+use crate::toml_reader::Section;
 
 /// The default mailbox capacity in deliveries, also used for a partner without an endpoint.
 const CAPACITY: u32 = 1_000_000;

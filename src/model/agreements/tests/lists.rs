@@ -11,7 +11,7 @@ fn load(line: &str) -> Result<Agreements, Vec<Fault>> {
 }
 
 fn is_invalid(line: &str) -> bool {
-    load(line).is_err_and(|faults| faults.iter().any(|fault| fault.code == file::reader::INVALID && fault.place.row == Some(1)))
+    load(line).is_err_and(|faults| faults.iter().any(|fault| fault.code == file::codes::INVALID && fault.place.row == Some(1)))
 }
 
 #[test]

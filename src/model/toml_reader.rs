@@ -1,4 +1,5 @@
-//! Reads a partner file key by key, collecting every error with its line number instead of stopping at the first.
+//! Reads a partner file or an `adapter.toml` key by key, collecting every error with its line number instead of stopping at the
+//! first.
 
 use std::{cell::RefCell, ops::Range, time::Duration};
 
@@ -11,23 +12,30 @@ use toml::{
 use crate::clock;
 use errors::{Code, Fault, nearest};
 
-/// A partner file has an unknown key.
-pub const UNKNOWN_KEY: Code = Code::new(5102);
-/// A required key is missing.
-pub const MISSING: Code = Code::new(5103);
-/// A value has the wrong type, form or range.
-pub const INVALID: Code = Code::new(5104);
+/// The differences between the kinds of files that this module reads.
+#[derive(Debug, Clone, Copy)]
+pub struct Dialect {
+    /// The error code for an unknown key.
+    pub unknown_key: Code,
+    /// The error code for a missing key.
+    pub missing: Code,
+    /// The error code for a value of the wrong type, form or range.
+    pub invalid: Code,
+    /// Whether [`Section::text`] and [`Section::optional_text`] remove surrounding whitespace.
+    pub trims_strings: bool,
+}
 
 /// Collects the errors of one file.
-pub(in crate::agreements) struct ErrorCollector<'a> {
+pub struct ErrorCollector<'a> {
     file: &'a str,
     text: &'a str,
+    dialect: Dialect,
     faults: RefCell<Vec<Fault>>,
 }
 
 impl<'a> ErrorCollector<'a> {
-    pub fn new(file: &'a str, text: &'a str) -> Self {
-        Self { file, text, faults: RefCell::default() }
+    pub fn new(file: &'a str, text: &'a str, dialect: Dialect) -> Self {
+        Self { file, text, dialect, faults: RefCell::default() }
     }
 
     /// Creates an error at the line of a byte range. The caller completes it and passes it to [`ErrorCollector::push`].
@@ -46,7 +54,7 @@ impl<'a> ErrorCollector<'a> {
 }
 
 /// A TOML table of the file, with typed getters that report errors.
-pub(in crate::agreements) struct Section<'a> {
+pub struct Section<'a> {
     pub report: &'a ErrorCollector<'a>,
     table: &'a DeTable<'a>,
     name: String,
@@ -57,7 +65,7 @@ impl<'a> Section<'a> {
     /// Wraps a table and reports every key that is not in `known`.
     pub fn new(report: &'a ErrorCollector<'a>, table: &'a DeTable<'a>, name: &str, span: Range<usize>, known: &[&str]) -> Self {
         for key in table.keys().filter(|key| !known.contains(&key.get_ref().as_ref())) {
-            let fault = report.at(UNKNOWN_KEY, &key.span(), format!("unknown key `{}` in {name}", key.get_ref()));
+            let fault = report.at(report.dialect.unknown_key, &key.span(), format!("unknown key `{}` in {name}", key.get_ref()));
             report.push(with_suggestion(fault, key.get_ref(), known));
         }
         Self { report, table, name: name.to_owned(), span }
@@ -78,24 +86,30 @@ impl<'a> Section<'a> {
         self.report.push(self.report.at(code, &span, message).at_column(key).expected(expected));
     }
 
-    fn invalid(&self, key: &str, expected: &str) {
-        self.report_error(INVALID, key, format!("`{key}` of {} is invalid", self.name), expected);
+    /// Reports that the required `key` is missing.
+    pub fn missing(&self, key: &str, expected: &str) {
+        self.report_error(self.report.dialect.missing, key, format!("`{key}` of {} is missing", self.name), expected);
+    }
+
+    /// Reports that the value of `key` has the wrong type, form or range.
+    pub fn invalid(&self, key: &str, expected: &str) {
+        self.report_error(self.report.dialect.invalid, key, format!("`{key}` of {} is invalid", self.name), expected);
     }
 
     /// Reads a required, non-blank string.
     pub fn text(&self, key: &str) -> Option<String> {
         if self.get(key).is_none() {
-            self.report_error(MISSING, key, format!("`{key}` of {} is missing", self.name), "a string");
+            self.missing(key, "a string");
         }
         self.optional_text(key)
     }
 
     pub fn optional_text(&self, key: &str) -> Option<String> {
-        let text = self.get(key)?.get_ref().as_str().map(str::trim).filter(|text| !text.is_empty());
+        let text = self.get(key)?.get_ref().as_str().filter(|text| !text.trim().is_empty());
         if text.is_none() {
             self.invalid(key, "a non-blank string");
         }
-        text.map(str::to_owned)
+        text.map(|text| if self.report.dialect.trims_strings { text.trim() } else { text }.to_owned())
     }
 
     /// Reads an integer within `range`. Returns `default` if it is missing or invalid.
@@ -130,10 +144,45 @@ impl<'a> Section<'a> {
         texts
     }
 
+    /// Reads a required, non-empty list of strings.
+    pub fn required_texts(&self, key: &str) -> Option<Vec<String>> {
+        const EXPECTED: &str = "a list of strings, such as [\"a\", \"b\"]";
+        let Some(value) = self.get(key) else {
+            self.missing(key, EXPECTED);
+            return None;
+        };
+        let list = value.get_ref().as_array().filter(|list| !list.is_empty());
+        let texts: Option<Vec<String>> =
+            list.and_then(|list| list.iter().map(|item| item.get_ref().as_str().map(str::to_owned)).collect());
+        if texts.is_none() {
+            self.invalid(key, EXPECTED);
+        }
+        texts
+    }
+
+    /// Reads an optional table of strings as key-value pairs. Integers are converted to strings.
+    pub fn string_pairs(&self, key: &str) -> Vec<(String, String)> {
+        let Some(section) = self.open_section(key) else { return Vec::new() };
+        let mut pairs = Vec::new();
+        for (name, _, value) in section.entries() {
+            match value.get_ref() {
+                DeValue::String(text) => pairs.push((name.to_owned(), text.to_string())),
+                DeValue::Integer(number) => pairs.push((name.to_owned(), number.to_string())),
+                _ => section.invalid(name, "a string"),
+            }
+        }
+        pairs
+    }
+
+    /// Converts to a plain TOML table without source positions.
+    pub fn to_plain_table(&self) -> toml::Table {
+        plain_table(self.table)
+    }
+
     /// Reads a required date, given as a string or a TOML date.
     pub fn date(&self, key: &str) -> Option<Date> {
         let Some(value) = self.get(key) else {
-            self.report_error(MISSING, key, format!("`{key}` of {} is missing", self.name), "a date such as 2017-07-01");
+            self.missing(key, "a date such as 2017-07-01");
             return None;
         };
         let text = match value.get_ref() {
@@ -181,21 +230,48 @@ impl<'a> Section<'a> {
     /// The tables under `[[key]]`.
     pub fn sections(&self, key: &str, known: &[&str]) -> Vec<Section<'a>> {
         let Some(value) = self.get(key) else { return Vec::new() };
-        let Some(list) = value.get_ref().as_array().filter(|list| list.iter().all(|item| item.get_ref().as_table().is_some()))
-        else {
+        if !value.get_ref().as_array().is_some_and(|list| list.iter().all(|item| item.get_ref().as_table().is_some())) {
             self.invalid(key, "a list of tables");
             return Vec::new();
-        };
+        }
+        self.open_sections(key)
+            .into_iter()
+            .map(|open| Section::new(self.report, open.table, &open.name, open.span, known))
+            .collect()
+    }
+
+    /// Returns the tables under `[[key]]` without checking their keys. Items that are not tables are skipped.
+    pub fn open_sections(&self, key: &str) -> Vec<Section<'a>> {
+        let Some(list) = self.get(key).and_then(|value| value.get_ref().as_array()) else { return Vec::new() };
         let tables = list.iter().filter_map(|item| item.get_ref().as_table().map(|table| (table, item.span())));
-        tables.map(|(table, span)| Section::new(self.report, table, &format!("[[{key}]]"), span, known)).collect()
+        tables.map(|(table, span)| Section { report: self.report, table, name: format!("[[{key}]]"), span }).collect()
     }
 }
 
 /// Adds the closest known name to an error as a hint. If none is close, lists all names when there are at most 30.
-pub(in crate::agreements) fn with_suggestion(fault: Fault, name: &str, known: &[&str]) -> Fault {
+pub fn with_suggestion(fault: Fault, name: &str, known: &[&str]) -> Fault {
     match nearest(name, known) {
         Some(other) => fault.hint(format!("did you mean `{other}`?")),
         _ if known.len() <= 30 => fault.expected(format!("one of {}", known.join(", "))),
         _ => fault,
+    }
+}
+
+fn plain_table(table: &DeTable<'_>) -> toml::Table {
+    table.iter().map(|(name, value)| (name.get_ref().to_string(), plain_value(value.get_ref()))).collect()
+}
+
+fn plain_value(value: &DeValue<'_>) -> toml::Value {
+    match value {
+        DeValue::String(text) => toml::Value::String(text.to_string()),
+        DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
+            .map_or_else(|_| toml::Value::String(number.to_string()), toml::Value::Integer),
+        DeValue::Float(number) => {
+            number.as_str().parse().map_or_else(|_| toml::Value::String(number.to_string()), toml::Value::Float)
+        }
+        DeValue::Boolean(value) => toml::Value::Boolean(*value),
+        DeValue::Datetime(moment) => toml::Value::Datetime(*moment),
+        DeValue::Array(items) => toml::Value::Array(items.iter().map(|item| plain_value(item.get_ref())).collect()),
+        DeValue::Table(inner) => toml::Value::Table(plain_table(inner)),
     }
 }
