@@ -80,7 +80,7 @@ async fn in_rounds(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToke
         match until_stored(bus, round, cancel).await {
             PublishOutcome::All => {}
             PublishOutcome::Stopped => return PublishOutcome::Stopped,
-            PublishOutcome::TooLarge { limit, remaining: mut remaining } => {
+            PublishOutcome::TooLarge { limit, mut remaining } => {
                 remaining.extend(rest.flatten());
                 return PublishOutcome::TooLarge { limit, remaining: remaining };
             }
