@@ -9,7 +9,7 @@ use runtime::Hub;
 /// Returns two routers: one with all routes, and one with only the partner-facing routes. Both include `others` (mailboxes
 /// and the intake of pushed records), and they share each partner's rate limit.
 pub fn routes(hub: Arc<Hub>, others: Router) -> (Router, Router) {
-    let partners = api::v1::routes(Arc::clone(&hub)).merge(others);
+    let partners = api::partner_routes(Arc::clone(&hub)).merge(others);
     let all = api::routes(Arc::clone(&hub)).merge(console::routes(hub)).merge(partners.clone());
     (with_fallbacks(all), with_fallbacks(partners))
 }

@@ -10,7 +10,10 @@ use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use crate::repository::{self, AcceptedBatch};
+use crate::{
+    repository::{self, AcceptedBatch},
+    wire::{self, RowFault},
+};
 use adapter::{
     event::EventMaker,
     publish::{publish_records, to_ordered_messages},
@@ -91,7 +94,12 @@ pub fn check_routable(record: &Value, key: &str) -> Option<Fault> {
 
 /// Formats an error of the row with the zero-based `index` as the JSON shown to the partner.
 pub fn row_error_json(index: usize, fault: &Fault) -> Value {
-    json!({ "row": index + 1, "code": fault.code, "pointer": fault.place.pointer, "message": fault.message })
+    json!(RowFault {
+        row: wire::count(index + 1),
+        message: fault.message.clone(),
+        code: Some(fault.code.to_string()),
+        pointer: Some(fault.place.pointer.clone()),
+    })
 }
 
 /// Publishes accepted batches in a loop until cancelled.

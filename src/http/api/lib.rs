@@ -8,6 +8,7 @@ pub mod repository;
 pub mod soap;
 pub mod status;
 pub mod v1;
+pub mod wire;
 
 use std::sync::Arc;
 
@@ -18,4 +19,10 @@ use runtime::Hub;
 /// Returns the routes of the status page and the health probes.
 pub fn routes(hub: Arc<Hub>) -> Router {
     status::routes(Arc::clone(&hub)).merge(probes::routes(hub))
+}
+
+/// Returns the routes of the partner API and its SOAP endpoint.
+pub fn partner_routes(hub: Arc<Hub>) -> Router {
+    let api = v1::Api::new(hub);
+    v1::routes(&api).merge(soap::routes()).with_state(api)
 }

@@ -4,67 +4,102 @@
 use std::collections::BTreeMap;
 
 use axum::{
-    Extension, Json, Router,
-    body::Bytes,
+    Extension, Router,
     extract::{Path, RawQuery, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
-    routing::{MethodRouter, get, post},
 };
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Map, Value};
 
 use super::{
-    Api, Caller,
-    lookups::until_tomorrow,
-    page,
+    Api, Caller, Reply, RequestBody, page,
     problem::{AID_ASKED_OFTEN, BODY, CONFLICT, INVALID, KINDS, NOT_ALLOWED, Problem, UNAVAILABLE},
-    strict,
+    strict, to_wire, wire,
 };
+use server::methods::{get, post};
 use settlement::{
     institution_api::{self, InstitutionCall},
     processing::Error,
 };
+
 /// Returns the settlement routes. They must be mounted behind the authentication middleware.
 pub fn routes() -> Router<Api> {
     Router::new()
-        .route("/v1/aid/eligibility", post_for(InstitutionCall::CheckEligibility))
-        .route("/v1/aid/visits", post_for(InstitutionCall::Register))
-        .route("/v1/aid/visits/{id}/cancel", post_for(InstitutionCall::Cancel))
-        .route("/v1/aid/presettlements", post_for(InstitutionCall::PreSettle))
-        .route("/v1/aid/settlements", post_for(InstitutionCall::Settle))
-        .route("/v1/aid/settlements/{id}", get_for(InstitutionCall::Query))
-        .route("/v1/aid/settlements/{id}/reverse", post_for(InstitutionCall::Reverse))
-        .route("/v1/aid/settlements/{id}/lines", post_for(InstitutionCall::UploadLines))
-        .route("/v1/aid/days/{date}", get_for(InstitutionCall::DayFile).merge(post_for(InstitutionCall::CheckDay)))
-        .route("/v1/aid/disputes", post_for(InstitutionCall::Dispute))
-        .route("/v1/aid/statements", get_for(InstitutionCall::Statements))
-        .route("/v1/aid/statements/{id}/confirm", post_for(InstitutionCall::Confirm))
-        .route("/v1/aid/till", get_for(InstitutionCall::TillList).merge(post_for(InstitutionCall::TillSales)))
+        .route("/v1/aid/eligibility", post(check_eligibility))
+        .route("/v1/aid/visits", post(register_visit))
+        .route("/v1/aid/visits/{id}/cancel", post(cancel_visit))
+        .route("/v1/aid/presettlements", post(presettle))
+        .route("/v1/aid/settlements", post(settle))
+        .route("/v1/aid/settlements/{id}", get(show_settlement))
+        .route("/v1/aid/settlements/{id}/reverse", post(reverse_settlement))
+        .route("/v1/aid/settlements/{id}/lines", post(upload_lines))
+        .route("/v1/aid/days/{date}", get(show_day).merge(post(check_day)))
+        .route("/v1/aid/disputes", post(dispute_difference))
+        .route("/v1/aid/statements", get(list_statements))
+        .route("/v1/aid/statements/{id}/confirm", post(confirm_statement))
+        .route("/v1/aid/till", get(show_till_list).merge(post(take_till_sales)))
 }
 
 type PathParams = Option<Path<BTreeMap<String, String>>>;
 
-fn post_for(call: InstitutionCall) -> MethodRouter<Api> {
-    post(move |State(api): State<Api>, Extension(caller): Extension<Caller>, names: PathParams, bytes: Bytes| async move {
-        handle(&api, &caller, call, names, parse_body(&bytes)).await
-    })
+/// Defines handlers for calls that take a body. The settlement crate validates the fields, because REST and SOAP share its
+/// rules and error codes.
+macro_rules! post_handlers {
+    ($($name:ident: $call:ident($request:ident) -> $response:ident;)*) => {$(
+        pub(super) async fn $name(
+            State(api): State<Api>,
+            Extension(caller): Extension<Caller>,
+            names: PathParams,
+            body: RequestBody<wire::$request>,
+        ) -> Result<Reply<wire::$response>, Problem> {
+            handle(&api, &caller, InstitutionCall::$call, names, parse_body(body.bytes())).await
+        }
+    )*};
 }
 
-fn get_for(call: InstitutionCall) -> MethodRouter<Api> {
-    get(
-        move |State(api): State<Api>, Extension(caller): Extension<Caller>, names: PathParams, RawQuery(query): RawQuery| async move {
+/// Defines handlers for calls that take query parameters.
+macro_rules! get_handlers {
+    ($($name:ident: $call:ident -> $response:ident;)*) => {$(
+        pub(super) async fn $name(
+            State(api): State<Api>,
+            Extension(caller): Extension<Caller>,
+            names: PathParams,
+            RawQuery(query): RawQuery,
+        ) -> Result<Reply<wire::$response>, Problem> {
+            let call = InstitutionCall::$call;
             handle(&api, &caller, call, names, parameters(call, query.as_deref())).await
-        },
-    )
+        }
+    )*};
 }
 
-async fn handle(
+post_handlers! {
+    check_eligibility: CheckEligibility(EligibilityQuestion) -> Eligibility;
+    register_visit: Register(Admission) -> Visit;
+    cancel_visit: Cancel(OwnInstitution) -> CancelledVisit;
+    presettle: PreSettle(VisitBill) -> Quote;
+    settle: Settle(VisitBill) -> Settlement;
+    reverse_settlement: Reverse(Reversal) -> Settlement;
+    upload_lines: UploadLines(ExpenseLines) -> LinesTaken;
+    check_day: CheckDay(OwnDay) -> DayReport;
+    dispute_difference: Dispute(DifferenceClaim) -> Difference;
+    confirm_statement: Confirm(OwnInstitution) -> Statement;
+    take_till_sales: TillSales(TillSales) -> TillAnswer;
+}
+
+get_handlers! {
+    show_settlement: Query -> Settlement;
+    show_day: DayFile -> Day;
+    list_statements: Statements -> StatementList;
+    show_till_list: TillList -> TillList;
+}
+
+async fn handle<T: Serialize + DeserializeOwned>(
     api: &Api,
     caller: &Caller,
     call: InstitutionCall,
     names: PathParams,
     fields: Result<Map<String, Value>, Problem>,
-) -> Result<Response, Problem> {
+) -> Result<Reply<T>, Problem> {
     may_settle(api, caller.slug())?;
     let mut fields = fields?;
     for (name, value) in names.map(|Path(names)| names).unwrap_or_default() {
@@ -79,7 +114,7 @@ async fn handle(
     // Return 201 only if this request created something, not for a repeat or a read.
     let created = matches!(call, InstitutionCall::Register | InstitutionCall::Settle | InstitutionCall::Reverse)
         && answer["repeated"] == false;
-    Ok((if created { StatusCode::CREATED } else { StatusCode::OK }, Json(answer)).into_response())
+    Ok(Reply::new(if created { StatusCode::CREATED } else { StatusCode::OK }, to_wire(&answer)?))
 }
 
 /// Checks that the caller may still settle for the institution named in a request, before its stored idempotent response is
@@ -205,7 +240,7 @@ fn to_problem(error: Error) -> Problem {
         }
     };
     if fault.code == AID_ASKED_OFTEN.code {
-        return Problem::from(AID_ASKED_OFTEN).retry_after(until_tomorrow());
+        return Problem::from(AID_ASKED_OFTEN).retry_tomorrow();
     }
     let Some(kind) = KINDS.iter().find(|kind| kind.code == fault.code) else {
         return Problem::from(INVALID).detail(format!("{}: {}", fault.code, fault.message));

@@ -1,31 +1,43 @@
 //! `/v1/authorisations`: consent forms signed by households, submitted by partners that may request asset verifications.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
+    response::NoContent,
 };
-use serde_json::json;
 
 use super::{
-    Api, Caller, body,
+    Api, Caller, Reply, RequestBody,
     problem::{INVALID, NOT_FOUND, Problem},
     requests::may_verify,
+    wire,
 };
-use verification::authorisation::{self, Authorisation};
+use verification::authorisation::{self, Authorisation, Member};
 
 /// Handles `POST /v1/authorisations`: stores a signed authorisation. The request is idempotent.
-pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
+pub async fn create(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    body: RequestBody<wire::Authorisation>,
+) -> Result<Reply<wire::AuthorisationTaken>, Problem> {
     may_verify(&api, &caller)?;
-    let submitted: Authorisation = body(&bytes)?;
+    let submitted = to_authorisation(body.parse()?);
     if let Err(fault) = authorisation::submit(&api.hub.books(), &submitted, &caller.partner).await? {
         let pointer = fault.place.pointer.unwrap_or_default();
         return Err(Problem::from(INVALID).at(pointer).detail(fault.expected.unwrap_or(fault.message)));
     }
-    Ok((StatusCode::CREATED, Json(json!({ "no": submitted.no, "valid_to": submitted.valid_to, "state": "STORED" })))
-        .into_response())
+    let response = wire::AuthorisationTaken { no: submitted.no, valid_to: submitted.valid_to, state: "STORED".to_owned() };
+    Ok(Reply::new(StatusCode::CREATED, response))
+}
+
+fn to_authorisation(request: wire::Authorisation) -> Authorisation {
+    let wire::Authorisation { no, division, signed_at, valid_to, scope, image_sha256, members } = request;
+    let member = |signer| {
+        let wire::Signer { name, id_type, id_number, birth_date, signed, guardian } = signer;
+        Member { name, id_type, id_number, birth_date, signed, guardian }
+    };
+    Authorisation { no, division, signed_at, valid_to, scope, image_sha256, members: members.into_iter().map(member).collect() }
 }
 
 /// Handles `DELETE /v1/authorisations/{no}`: revokes a household's authorisation. Queries that have not been sent yet will
@@ -34,11 +46,11 @@ pub async fn revoke(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(no): Path<String>,
-) -> Result<Response, Problem> {
+) -> Result<NoContent, Problem> {
     may_verify(&api, &caller)?;
     let reason = format!("by {}", caller.partner);
     if authorisation::revoke(&api.hub.books(), &no, &caller.partner, &reason).await? {
-        Ok(StatusCode::NO_CONTENT.into_response())
+        Ok(NoContent)
     } else {
         Err(NOT_FOUND.into())
     }

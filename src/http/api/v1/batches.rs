@@ -2,20 +2,18 @@
 //! manifest. Every row is validated against the schema, and errors are returned with their row numbers.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, RawQuery, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
 };
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, format_time,
+    Api, Caller, Reply, RequestBody, format_time,
     idempotency::IdempotentRequest,
     page,
     problem::{INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
+    wire,
 };
 use crate::{
     batch_intake::{MAX_ERRORS_PER_FILE, check_routable, row_error_json},
@@ -27,24 +25,14 @@ use files::json::{Limits, strict};
 use formats::bom;
 use model::{clock, event::Dataset, schema::DatasetSchema};
 
-#[derive(Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-struct Manifest {
-    dataset: String,
-    rows: u64,
-    sha256: String,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    sm3: Option<String>,
-}
-
 /// Handles `POST /v1/batches`: registers the manifest of a batch before its file is uploaded.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Extension(request): Extension<IdempotentRequest>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
-    let manifest: Manifest = body(&bytes)?;
+    body: RequestBody<wire::Manifest>,
+) -> Result<Reply<wire::Batch>, Problem> {
+    let manifest = body.parse()?;
     let is_hash = |text: &str| text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
     for (pointer, digest) in [("/sha256", Some(manifest.sha256.as_str())), ("/sm3", manifest.sm3.as_deref())] {
         if digest.is_some_and(|digest| !is_hash(digest)) {
@@ -67,20 +55,20 @@ pub async fn create(
     let id = request.id("ba");
     let stored = json!(manifest).to_string();
     repository::insert_batch(&api.hub.store, &id, &caller.partner, &manifest.dataset, &stored, clock::millis()).await?;
-    Ok((StatusCode::CREATED, Json(batch_json(&find(&api, &caller, &id).await?))).into_response())
+    Ok(Reply::new(StatusCode::CREATED, to_body(&find(&api, &caller, &id).await?)))
 }
 
-fn batch_json(batch: &Batch) -> Value {
-    let id = &batch.id;
-    json!({
-        "dataset": batch.dataset,
-        "manifest": serde_json::from_str::<Value>(&batch.manifest).unwrap_or_default(),
-        "state": batch.state,
-        "faults": serde_json::from_str::<Value>(&batch.faults).unwrap_or_default(),
-        "announced_at": format_time(batch.announced_at),
-        "upload": format!("/v1/batches/{id}/file"),
-        "id": id,
-    })
+fn to_body(batch: &Batch) -> wire::Batch {
+    let stored = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_default();
+    wire::Batch {
+        upload: format!("/v1/batches/{}/file", batch.id),
+        id: batch.id.clone(),
+        dataset: batch.dataset.clone(),
+        manifest: stored(&batch.manifest).into(),
+        state: batch.state.clone(),
+        faults: stored(&batch.faults).into(),
+        announced_at: format_time(batch.announced_at),
+    }
 }
 
 async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Batch, Problem> {
@@ -92,11 +80,11 @@ pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::BatchList>, Problem> {
     let page = page::page(query.as_deref())?;
     let rows = repository::list_batches(&api.hub.store, &caller.partner, &page.newest_first()).await?;
     let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.announced_at, &last.id));
-    Ok(Json(json!({ "batches": rows.iter().map(batch_json).collect::<Vec<_>>(), "next": next })).into_response())
+    Ok(Reply::ok(wire::BatchList { batches: rows.iter().map(to_body).collect(), next }))
 }
 
 /// Handles `GET /v1/batches/{id}`: returns the state and validation errors of a batch.
@@ -104,8 +92,8 @@ pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-) -> Result<Response, Problem> {
-    Ok(Json(batch_json(&find(&api, &caller, &id).await?)).into_response())
+) -> Result<Reply<wire::Batch>, Problem> {
+    Ok(Reply::ok(to_body(&find(&api, &caller, &id).await?)))
 }
 
 /// Handles `PUT /v1/batches/{id}/file`: validates and stores a JSON Lines file. Uploading the same file again changes
@@ -114,21 +102,22 @@ pub async fn upload(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
+    body: RequestBody<wire::BatchFile>,
+) -> Result<Reply<wire::Batch>, Problem> {
+    let bytes = body.bytes();
     let batch = find(&api, &caller, &id).await?;
-    let manifest: Manifest = serde_json::from_str(&batch.manifest).map_err(|_| Problem::from(NOT_FOUND))?;
+    let manifest: wire::Manifest = serde_json::from_str(&batch.manifest).map_err(|_| Problem::from(NOT_FOUND))?;
     let same = |expected: &str, found: &str| expected.eq_ignore_ascii_case(found);
-    if !same(&manifest.sha256, &digest::sha256_hex(&bytes)) {
+    if !same(&manifest.sha256, &digest::sha256_hex(bytes)) {
         return Err(Problem::from(INVALID).at("/sha256").detail("the file does not match the manifest: SHA-256 differs"));
     }
-    if manifest.sm3.as_deref().is_some_and(|sm3| !same(sm3, &digest::sm3_hex(&bytes))) {
+    if manifest.sm3.as_deref().is_some_and(|sm3| !same(sm3, &digest::sm3_hex(bytes))) {
         return Err(Problem::from(INVALID).at("/sm3").detail("the file does not match the manifest: SM3 differs"));
     }
     if !batch.awaits_file() {
-        return Ok(Json(batch_json(&batch)).into_response());
+        return Ok(Reply::ok(to_body(&batch)));
     }
-    let bytes = bytes.strip_prefix(bom::UTF8).unwrap_or(&bytes);
+    let bytes = bytes.strip_prefix(bom::UTF8).unwrap_or(bytes);
     let faults = check(&api, &caller, &manifest, bytes)?;
     let upload = if faults.is_empty() {
         Upload::Accepted { encrypted_body: api.hub.keys.seal(bytes) }
@@ -137,7 +126,7 @@ pub async fn upload(
     };
     // If a concurrent request won, the digest check guarantees that it had the same file.
     repository::store_upload(&api.hub.store, &caller.partner, &id, upload).await?;
-    Ok(Json(batch_json(&find(&api, &caller, &id).await?)).into_response())
+    Ok(Reply::ok(to_body(&find(&api, &caller, &id).await?)))
 }
 
 /// Returns the schema that the caller's rows of `dataset` are validated against.
@@ -147,7 +136,7 @@ fn schema_of<'a>(api: &'a Api, caller: &Caller, dataset: &str) -> Option<&'a Dat
 }
 
 /// Validates the row count and every row. Returns at most `MAX_ERRORS_PER_FILE` row errors.
-fn check(api: &Api, caller: &Caller, manifest: &Manifest, bytes: &[u8]) -> Result<Vec<Value>, Problem> {
+fn check(api: &Api, caller: &Caller, manifest: &wire::Manifest, bytes: &[u8]) -> Result<Vec<Value>, Problem> {
     let Some(schema) = schema_of(api, caller, &manifest.dataset) else { return Err(NOT_FOUND.into()) };
     let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).collect();
     // The line count is unreliable if the file is not UTF-8. The row errors report the encoding problem instead.

@@ -4,7 +4,7 @@
 use std::io;
 
 use axum::{
-    Extension, Json,
+    Extension,
     body::Body,
     extract::{Path, RawQuery, State},
     http::header,
@@ -12,16 +12,15 @@ use axum::{
 };
 use futures_util::stream::try_unfold;
 use hmac::{Hmac, KeyInit, Mac};
-use serde_json::json;
 use sha2::Sha256;
 use time::Date;
 
 use super::{
-    Api, Caller, format_time,
+    Api, Caller, Reply, format_time,
     guard::MAX_BUFFERED_RESPONSE,
     page,
     problem::{NOT_FOUND, PARAMETER, Problem},
-    undelivered,
+    undelivered, wire,
 };
 use crypto::signature::digest::StreamingDigest;
 use ledger::receipt::Receipts;
@@ -119,7 +118,7 @@ pub async fn show(
     Extension(caller): Extension<Caller>,
     Path(date): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::Bill>, Problem> {
     let open = page::open(query.as_deref())?;
     let Some(date) = clock::parse_day(&date) else {
         return Err(Problem::from(PARAMETER).at("/path/date").detail("a day like 2017-07-03"));
@@ -129,18 +128,17 @@ pub async fn show(
     while lines.read().await?.is_some() {}
     let (sha256, expires) = (lines.digests.sha256_hex(), clock::millis() + LINK_TTL_MS);
     let token = token(&api, &Bill { deliveries: lines.deliveries, ..bill }, expires, &sha256[..DIGITS]);
-    Ok(Json(json!({
-        "date": clock::iso_date(date),
+    Ok(Reply::ok(wire::Bill {
+        date: clock::iso_date(date),
         // Today's bill is still growing.
-        "complete": date < clock::today(),
-        "deliveries": lines.deliveries,
-        "bytes": lines.bytes,
-        "sha256": sha256,
-        "sm3": lines.digests.sm3_hex(),
-        "link": format!("/v1/files/{token}"),
-        "expires_at": format_time(expires),
+        complete: date < clock::today(),
+        deliveries: wire::count(lines.deliveries),
+        bytes: wire::count(lines.bytes),
+        sha256,
+        sm3: lines.digests.sm3_hex().unwrap_or_default(),
+        link: format!("/v1/files/{token}"),
+        expires_at: format_time(expires),
     }))
-    .into_response())
 }
 
 fn mac(api: &Api, text: &str) -> Option<Hmac<Sha256>> {

@@ -1,19 +1,17 @@
 //! `/v1/deliveries`: lists the caller's deliveries with their receipts, lists undelivered items, and resends a delivery.
 
 use axum::{
-    Extension, Json,
+    Extension,
     extract::{Path, RawQuery, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
 };
-use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, format_time,
+    Api, Caller, Reply, format_time,
     idempotency::IdempotentRequest,
     page,
     problem::{CONFLICT, NOT_FOUND, Problem},
-    queries, undelivered,
+    queries, undelivered, wire,
 };
 use crate::repository::{self, Receipt};
 use db::Arg;
@@ -26,10 +24,10 @@ pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::DeliveryList>, Problem> {
     let (page, state) = page::page_and(query.as_deref(), "state")?;
     if let Some(state) = state {
-        return Ok(Json(undelivered::list(&api, &caller, &state, &page).await?).into_response());
+        return Ok(Reply::ok(undelivered::list(&api, &caller, &state, &page).await?));
     }
     // Use a single lower bound. Given two, the database may start every page's scan at the earlier one.
     let first = (page.from.unwrap_or(i64::MIN), String::new());
@@ -37,18 +35,18 @@ pub async fn list(
     let to = page.to.unwrap_or(i64::MAX);
     let rows = repository::list_receipts(&api.hub.store, &caller.partner, at, &id, to, page.rows_to_load()).await?;
     let (shown, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.delivered_at, &last.delivery_id));
-    let deliveries: Vec<Value> = shown.iter().map(delivery).collect();
-    Ok(Json(json!({ "deliveries": deliveries, "next": next })).into_response())
+    Ok(Reply::ok(wire::DeliveryList { deliveries: shown.iter().map(delivery).collect(), next, queued: None }))
 }
 
-fn delivery(receipt: &Receipt) -> Value {
-    json!({
-        "id": receipt.delivery_id,
-        "delivered_at": format_time(receipt.delivered_at),
-        "receipt": receipt.receipt,
-        "dataset": receipt.dataset,
-        "resendable": receipt.dataset.is_some(),
-    })
+fn delivery(receipt: &Receipt) -> wire::Delivery {
+    wire::Delivery {
+        id: receipt.delivery_id.clone(),
+        delivered_at: format_time(receipt.delivered_at),
+        receipt: Some(receipt.receipt.clone()),
+        dataset: Some(receipt.dataset.clone()),
+        resendable: receipt.dataset.is_some(),
+        ..wire::Delivery::default()
+    }
 }
 
 fn unknown() -> Problem {
@@ -61,7 +59,7 @@ pub async fn show(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::Delivery>, Problem> {
     let page = page::nested_page(query.as_deref())?;
     let mut response = match repository::find_receipt(&api.hub.store, &caller.partner, &id).await? {
         Some(row) => delivery(&row),
@@ -75,11 +73,10 @@ pub async fn show(
         [caller.partner.as_str().into(), id.into(), at.into(), resend.into(), (i64::from(page.limit) + 1).into()];
     let rows = api.hub.store.read(sql, &args).await?;
     let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(2), &last.text(0)));
-    let resends: Vec<Value> =
-        rows.iter().map(|row| json!({ "id": row.text(0), "state": row.text(1), "asked_at": format_time(row.int(2)) })).collect();
-    response["resends"] = Value::Array(resends);
-    response["next"] = json!(next);
-    Ok(Json(response).into_response())
+    let line = |row: &db::Row| wire::ResendLine { id: row.text(0), state: row.text(1), asked_at: format_time(row.int(2)) };
+    response.resends = Some(rows.iter().map(line).collect());
+    response.next = Some(next);
+    Ok(Reply::ok(response))
 }
 
 async fn resend_id(store: &db::Store, request: &IdempotentRequest) -> Result<String, db::Error> {
@@ -97,10 +94,11 @@ pub async fn resend(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     Extension(request): Extension<IdempotentRequest>,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::Resend>, Problem> {
     let resend = resend_id(&api.hub.store, &request).await?;
-    let accepted =
-        |id: &str| (StatusCode::ACCEPTED, Json(json!({ "id": resend, "delivery": id, "state": "open" }))).into_response();
+    let accepted = |id: &str| {
+        Reply::new(StatusCode::ACCEPTED, wire::Resend { id: resend.clone(), delivery: id.to_owned(), state: "open".to_owned() })
+    };
     let Some(row) = repository::find_receipt(&api.hub.store, &caller.partner, &id).await? else {
         // Failed deliveries and verification queries have no receipt.
         let is_sent =

@@ -2,15 +2,15 @@
 //! the divisions and indicators of its agreement.
 
 use axum::{
-    Extension, Json,
+    Extension,
     extract::{Path, RawQuery, State},
-    response::{IntoResponse, Response},
 };
 use serde_json::{Map, Value, json};
 
 use super::{
-    Api, Caller, page,
+    Api, Caller, Reply, page,
     problem::{NOT_ALLOWED, NOT_FOUND, PARAMETER, Problem},
+    to_wire, wire,
 };
 use disaster::{agency_figures, pad_division_code, plausibility, stem, view};
 use model::{
@@ -28,12 +28,12 @@ pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::DisasterList>, Problem> {
     page::no_parameters(query.as_deref())?;
     let divisions: Vec<&str> =
         agreements(&api, &caller)?.into_iter().flat_map(|agreement| &agreement.divisions).map(String::as_str).collect();
     let events = disaster::events_below(&api.hub.store, &divisions).await?;
-    Ok(Json(json!({ "disasters": events })).into_response())
+    Ok(Reply::ok(wire::DisasterList { disasters: to_wire(&json!(events))? }))
 }
 
 /// Handles `GET /v1/disasters/{event}`: returns a disaster's totals for one division, filtered by the caller's agreement.
@@ -42,7 +42,7 @@ pub async fn show(
     Extension(caller): Extension<Caller>,
     Path(event): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::DisasterView>, Problem> {
     let (requested, as_of) = page::view(query.as_deref())?;
     let agreements = agreements(&api, &caller)?;
     let code = requested.or_else(|| agreements.first()?.divisions.first().cloned()).unwrap_or_default();
@@ -67,7 +67,7 @@ pub async fn show(
         agreement.fields.get(&format!("indicators.{code}")).is_some_and(|form| form.as_str() == "plain")
     });
     retain_divisions(&mut response, digits);
-    Ok(Json(response).into_response())
+    Ok(Reply::ok(to_wire(&response)?))
 }
 
 /// Returns how many digits of a division code the agreement discloses, through its delivered events or the divisions it names.

@@ -4,20 +4,19 @@
 use axum::{
     extract::{RawQuery, State},
     http::header,
-    response::{IntoResponse, Response},
 };
-use serde_json::{Value, json};
 
 use super::{
-    Api, page,
+    Api, Reply, page,
     problem::{PARAMETER, Problem},
+    wire,
 };
 use disaster::{pad_division_code, stem};
 use disclosure::{Notice, NoticeItem};
 use model::{china::division, clock};
 
 /// Handles `GET /v1/disclosures`: returns one page of the notices that are on display today.
-pub async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Result<Response, Problem> {
+pub async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Result<Reply<wire::Feed>, Problem> {
     let params = page::notices(query.as_deref())?;
     let wrong = || Problem::from(PARAMETER).at("/query/division").detail("a division code of 2 to 12 digits");
     let prefix = match params.division.as_str() {
@@ -36,29 +35,33 @@ pub async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Result<R
         let cursor = page::notice_cursor(&last.division, &last.id);
         format!("/v1/disclosures?division={}&limit={}&after={cursor}", params.division, params.limit)
     });
-    let mut feed = json!({
-        "version": "https://jsonfeed.org/version/1.1",
-        "title": "吉林省民政救助公开公示",
-        "language": "zh-CN",
-        "items": notices.iter().map(entry).collect::<Vec<_>>(),
-    });
-    if let Some(next) = next {
-        feed["next_url"] = json!(next);
-    }
+    let feed = wire::Feed {
+        version: "https://jsonfeed.org/version/1.1".to_owned(),
+        title: "吉林省民政救助公开公示".to_owned(),
+        language: "zh-CN".to_owned(),
+        items: notices.into_iter().map(entry).collect(),
+        next_url: next,
+    };
     // Caches must revalidate, because a notice must disappear on the day after its display period ends.
-    let headers = [(header::CONTENT_TYPE, "application/feed+json"), (header::CACHE_CONTROL, "public, no-cache")];
-    Ok((headers, feed.to_string()).into_response())
+    Ok(Reply::ok(feed).header(header::CONTENT_TYPE, "application/feed+json").header(header::CACHE_CONTROL, "public, no-cache"))
 }
 
-fn entry(notice: &Notice) -> Value {
-    let lines: Vec<String> = notice.items.iter().map(line).collect();
-    json!({
-        "id": notice.id,
-        "title": notice.title,
-        "date_published": format!("{}T00:00:00+08:00", notice.from),
-        "content_text": if lines.is_empty() { notice.title.clone() } else { lines.join("\n") },
-        "_notice": notice,
-    })
+fn entry(notice: Notice) -> wire::FeedItem {
+    let Notice { id, kind, division, title, from, to, hotline, items } = notice;
+    let lines: Vec<String> = items.iter().map(line).collect();
+    let item = |item: NoticeItem| wire::NoticeItem {
+        head_name: item.head_name,
+        covered_count: item.covered_count,
+        per_capita_income: item.per_capita_income.map(wire::Money),
+        amount_month: wire::Money(item.amount_month),
+    };
+    wire::FeedItem {
+        id: id.clone(),
+        title: title.clone(),
+        date_published: format!("{from}T00:00:00+08:00"),
+        content_text: if lines.is_empty() { title.clone() } else { lines.join("\n") },
+        notice: wire::Notice { id, kind, division, title, from, to, hotline, items: items.into_iter().map(item).collect() },
+    }
 }
 
 fn line(item: &NoticeItem) -> String {

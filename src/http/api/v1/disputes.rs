@@ -1,18 +1,15 @@
 //! `/v1/disputes`: lets a partner dispute a field of a record that it received.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, RawQuery, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
 };
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, format_time, page,
+    Api, Caller, Reply, RequestBody, format_time, page,
     problem::{INVALID, NO_COPY, NO_FIELD, NO_WORDS, NOT_FOUND, NOT_RECEIVED, Problem, UNAVAILABLE},
+    wire,
 };
 use disputes::{
     Claim, Disputant, DisputeTarget, NO_DISPUTE, RECEIPT_PENDING,
@@ -21,29 +18,6 @@ use disputes::{
 };
 use errors::Fault;
 use model::{agreements::pseudonym::Scope, china::workday, clock, event::standard::schema_name};
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewDispute {
-    #[serde(default)]
-    delivery_id: Option<String>,
-    #[serde(default)]
-    event: Option<EventRef>,
-    pointer: String,
-    problem: String,
-    #[serde(default)]
-    proposed: Option<Value>,
-}
-
-/// The CloudEvents attributes that identify the disputed event, as the partner received them.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct EventRef {
-    id: String,
-    source: String,
-    dataschema: String,
-    subject: String,
-}
 
 impl From<Fault> for Problem {
     fn from(fault: Fault) -> Self {
@@ -64,8 +38,12 @@ impl From<Fault> for Problem {
 }
 
 /// Handles `POST /v1/disputes`: opens a dispute about a delivery or an event.
-pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
-    let request: NewDispute = body(&bytes)?;
+pub async fn create(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    body: RequestBody<wire::NewDispute>,
+) -> Result<Reply<wire::Dispute>, Problem> {
+    let request = body.parse()?;
     let target = match (request.delivery_id, request.event) {
         (Some(delivery), None) => DisputeTarget::Delivery(delivery),
         (None, Some(mut event)) => {
@@ -85,48 +63,55 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
     let hub = &api.hub;
     let (who, days) = (Disputant::Partner(caller.partner.clone()), hub.config.exchange.dispute_workdays);
     let Opened { id, created: fresh } = open::open(&hub.disputes(), &hub.agreements, &who, &target, &claim, days).await?;
-    let response = detail_json(&api, &caller, &list::find(&hub.store, &id).await?).await?;
+    let response = detail(&api, &caller, &list::find(&hub.store, &id).await?).await?;
     let status = if fresh { StatusCode::CREATED } else { StatusCode::OK };
-    Ok((status, Json(response)).into_response())
+    Ok(Reply::new(status, response))
 }
 
-/// Builds the detailed JSON of a dispute for its partner. Other receivers are only counted, not named.
-async fn detail_json(api: &Api, caller: &Caller, dispute: &Dispute) -> Result<Value, Problem> {
+/// Builds the detailed view of a dispute for its partner. Other receivers are only counted, not named.
+async fn detail(api: &Api, caller: &Caller, dispute: &Dispute) -> Result<wire::Dispute, Problem> {
     let receivers = list::receivers(&api.hub.store, &dispute.id).await?;
     let done = receivers.iter().filter(|one| matches!(one.state.as_str(), "received" | "waived")).count();
     let own = receivers.iter().find(|one| one.subscription == caller.partner);
-    let mut response = summary_json(api, dispute);
-    response["reason"] = json!(non_empty(&list::reason(&api.hub.disputes(), dispute)?));
-    response["receivers"] = json!({ "all": receivers.len(), "done": done });
-    response["yours"] = own
-        .map(|own| json!({ "kind": own.kind, "state": own.state, "delivery_id": non_empty(&own.delivery_id) }))
-        .unwrap_or_default();
-    Ok(response)
-}
-
-/// Builds the summary JSON of a dispute for the partner that opened it.
-fn summary_json(api: &Api, dispute: &Dispute) -> Value {
-    let (source, dataset) = (format!("/systems/{}", dispute.system), dispute.dataset.as_str());
-    let scope = Scope::Subject { source: &source, dataset };
-    let subject = api.hub.agreements.delivered_key(&dispute.opened_by, dataset, scope, &dispute.subject);
-    json!({
-        "id": dispute.id,
-        "dataset": dispute.dataset,
-        "event": { "id": dispute.delivered_id(), "subject": subject },
-        "pointer": dispute.pointer,
-        "state": dispute.state,
-        "outcome": non_empty(&dispute.outcome),
-        "opened_at": format_time(dispute.opened_at),
-        "due_on": dispute.due_on,
-        "due_provisional": workday::is_provisional(clock::today(), &dispute.due_on),
-        "overdue": dispute.is_overdue(),
-        "answered_at": moment_of(dispute.answered_at),
-        "closed_at": moment_of(dispute.closed_at),
+    let yours = own.map(|own| wire::OwnCorrection {
+        kind: own.kind.clone(),
+        state: own.state.clone(),
+        delivery_id: non_empty(&own.delivery_id),
+    });
+    Ok(wire::Dispute {
+        reason: Some(non_empty(&list::reason(&api.hub.disputes(), dispute)?)),
+        receivers: Some(wire::Receivers { all: wire::count(receivers.len()), done: wire::count(done) }),
+        yours: Some(yours),
+        ..summary(api, dispute)
     })
 }
 
-fn non_empty(text: &str) -> Option<&str> {
-    (!text.is_empty()).then_some(text)
+/// Builds the summary of a dispute for the partner that opened it.
+fn summary(api: &Api, dispute: &Dispute) -> wire::Dispute {
+    let (source, dataset) = (format!("/systems/{}", dispute.system), dispute.dataset.as_str());
+    let scope = Scope::Subject { source: &source, dataset };
+    let subject = api.hub.agreements.delivered_key(&dispute.opened_by, dataset, scope, &dispute.subject);
+    wire::Dispute {
+        id: dispute.id.clone(),
+        dataset: dispute.dataset.clone(),
+        event: wire::DisputeEvent { id: dispute.delivered_id().into(), subject },
+        pointer: dispute.pointer.clone(),
+        state: dispute.state.clone(),
+        outcome: non_empty(&dispute.outcome),
+        opened_at: format_time(dispute.opened_at),
+        due_on: dispute.due_on.clone(),
+        due_provisional: workday::is_provisional(clock::today(), &dispute.due_on),
+        overdue: dispute.is_overdue(),
+        answered_at: moment_of(dispute.answered_at),
+        closed_at: moment_of(dispute.closed_at),
+        reason: None,
+        receivers: None,
+        yours: None,
+    }
+}
+
+fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
 }
 
 fn moment_of(millis: i64) -> Option<String> {
@@ -138,15 +123,14 @@ pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::DisputeList>, Problem> {
     let page = page::page(query.as_deref())?;
     let (at, id) = page.after.unwrap_or((i64::MIN, String::new()));
     let range = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
     let limit = i64::from(page.limit) + 1;
     let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, limit).await?;
     let (disputes, next) = page::split_page(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));
-    let lines: Vec<Value> = disputes.iter().map(|dispute| summary_json(&api, dispute)).collect();
-    Ok(Json(json!({ "disputes": lines, "next": next })).into_response())
+    Ok(Reply::ok(wire::DisputeList { disputes: disputes.iter().map(|dispute| summary(&api, dispute)).collect(), next }))
 }
 
 /// Handles `GET /v1/disputes/{id}`: returns a dispute that the caller opened.
@@ -154,10 +138,10 @@ pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::Dispute>, Problem> {
     let dispute = list::find(&api.hub.store, &id).await?;
     if dispute.opened_by != caller.partner {
         return Err(NOT_FOUND.into());
     }
-    Ok(Json(detail_json(&api, &caller, &dispute).await?).into_response())
+    Ok(Reply::ok(detail(&api, &caller, &dispute).await?))
 }

@@ -2,24 +2,23 @@
 //! that its partner file allows. The webhook egress check applies to it as to any other URL.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, RawQuery, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
+    response::NoContent,
 };
 use base64::{Engine, engine::general_purpose::STANDARD};
 use rand::{TryRng, rngs::SysRng};
 use secrecy::SecretString;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
-    Api, Caller, body,
+    Api, Caller, Reply, RequestBody,
     idempotency::{self, IdempotentRequest},
     keys::signed_by,
     page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
+    wire,
 };
 use db::{Arg, Row, Store};
 use dispatcher::{egress::address::check_url, signing::Signer};
@@ -41,7 +40,7 @@ fn partner<'a>(api: &'a Api, caller: &Caller) -> Result<&'a Partner, Problem> {
     api.hub.agreements.partner(&caller.partner).ok_or_else(|| NOT_FOUND.into())
 }
 
-fn default_endpoint_json(partner: &Partner) -> Value {
+fn default_endpoint(partner: &Partner) -> wire::Endpoint {
     let (url, keys) = match &partner.transport {
         Transport::Webhook(webhook) => {
             let signer = Signer::new(webhook.signing, &webhook.secrets);
@@ -53,7 +52,7 @@ fn default_endpoint_json(partner: &Partner) -> Value {
         Endpoint::None => "mailbox",
         endpoint => endpoint.as_str(),
     };
-    json!({ "id": DEFAULT_ENDPOINT, "kind": kind, "url": url, "state": "active", "public_keys": keys })
+    wire::Endpoint { id: DEFAULT_ENDPOINT.to_owned(), kind: kind.to_owned(), url, state: "active".to_owned(), public_keys: keys }
 }
 
 /// Returns the state of a registered endpoint, or `suspended` if the partner file no longer allows its URL.
@@ -63,13 +62,12 @@ fn state<'r>(partner: &Partner, row: &'r Row) -> &'r str {
     if is_called { row.str(2) } else { "suspended" }
 }
 
-fn endpoint_json(api: &Api, caller: &Caller, row: &Row) -> Result<Value, Problem> {
+fn registered_endpoint(api: &Api, caller: &Caller, row: &Row) -> Result<wire::Endpoint, Problem> {
     let secrets = [row.text(3), row.text(4)].into_iter().filter(|sealed| !sealed.is_empty());
     let secrets: Vec<_> = secrets.map(|sealed| db::sealed::open(&api.hub.keys, &sealed)).collect::<Result<_, _>>()?;
     let keys: Vec<_> = secrets.into_iter().filter_map(public_key).collect();
-    Ok(
-        json!({ "id": row.text(0), "kind": "webhook", "url": row.text(1), "state": state(partner(api, caller)?, row), "public_keys": keys }),
-    )
+    let state = state(partner(api, caller)?, row).to_owned();
+    Ok(wire::Endpoint { id: row.text(0), kind: "webhook".to_owned(), url: Some(row.text(1)), state, public_keys: keys })
 }
 
 /// Derives from a signing secret the public key with which the partner verifies webhook signatures.
@@ -85,21 +83,15 @@ pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::EndpointList>, Problem> {
     page::no_parameters(query.as_deref())?;
     let sql = format!("{COLUMNS} WHERE partner = $1 AND state <> 'removed' ORDER BY at, id");
     let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into()]).await?;
-    let mut endpoints = vec![default_endpoint_json(partner(&api, &caller)?)];
+    let mut endpoints = vec![default_endpoint(partner(&api, &caller)?)];
     for row in &rows {
-        endpoints.push(endpoint_json(&api, &caller, row)?);
+        endpoints.push(registered_endpoint(&api, &caller, row)?);
     }
-    Ok(Json(json!({ "endpoints": endpoints })).into_response())
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewEndpoint {
-    url: String,
+    Ok(Reply::ok(wire::EndpointList { endpoints }))
 }
 
 /// Handles `POST /v1/endpoints`: registers a webhook URL, replacing the previous one.
@@ -107,9 +99,9 @@ pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Extension(request): Extension<IdempotentRequest>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
-    let new: NewEndpoint = body(&bytes)?;
+    body: RequestBody<wire::NewEndpoint>,
+) -> Result<Reply<wire::Endpoint>, Problem> {
+    let new = body.parse()?;
     let Partner { endpoint_networks: networks, transport, .. } = partner(&api, &caller)?;
     if networks.is_empty() {
         return Err(Problem::from(NOT_ALLOWED).detail("your partner file allows no networks for endpoints"));
@@ -140,7 +132,7 @@ pub async fn create(
         Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", decision).await?;
     }
     tx.commit().await?;
-    Ok((StatusCode::CREATED, Json(endpoint_json(&api, &caller, &find(&api, &caller, &id).await?)?)).into_response())
+    Ok(Reply::new(StatusCode::CREATED, registered_endpoint(&api, &caller, &find(&api, &caller, &id).await?)?))
 }
 
 async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
@@ -162,7 +154,7 @@ pub async fn rotate(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     Extension(request): Extension<IdempotentRequest>,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::Endpoint>, Problem> {
     if id == DEFAULT_ENDPOINT {
         return Err(Problem::from(CONFLICT)
             .detail("the keys of this endpoint are set in the partner file: ask the department to change them"));
@@ -175,11 +167,11 @@ pub async fn rotate(
                RETURNING id, url, state, secret, next_secret";
     let mut tx = api.hub.store.begin().await?;
     let rows = tx.read(sql, &[caller.partner.as_str().into(), id.as_str().into(), secret.into(), next.into()]).await?;
-    let response = endpoint_json(&api, &caller, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
+    let response = registered_endpoint(&api, &caller, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
     // Commit together with the response. A re-executed retry would act as the second call and retire a key that the partner
     // still uses.
-    idempotency::commit(&api, &request, tx, &response.to_string()).await?;
-    Ok(Json(response).into_response())
+    idempotency::commit(&api, &request, tx, &json!(response).to_string()).await?;
+    Ok(Reply::ok(response))
 }
 
 /// Handles `DELETE /v1/endpoints/{id}`: removes a registered webhook.
@@ -187,7 +179,7 @@ pub async fn remove(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-) -> Result<Response, Problem> {
+) -> Result<NoContent, Problem> {
     if id == DEFAULT_ENDPOINT {
         return Err(Problem::from(CONFLICT).detail("the default endpoint cannot be removed"));
     }
@@ -199,14 +191,7 @@ pub async fn remove(
         Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", decision).await?;
     }
     tx.commit().await?;
-    Ok(StatusCode::NO_CONTENT.into_response())
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Range {
-    from: String,
-    to: String,
+    Ok(NoContent)
 }
 
 /// Returns the time from which the next replay must continue if the range has more than [`MAX_REPLAYED`] deliveries.
@@ -229,12 +214,12 @@ pub async fn replay(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     Extension(request): Extension<IdempotentRequest>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
+    body: RequestBody<wire::Range>,
+) -> Result<Reply<wire::Replay>, Problem> {
     if id != DEFAULT_ENDPOINT {
         find(&api, &caller, &id).await?;
     }
-    let range: Range = body(&bytes)?;
+    let range = body.parse()?;
     let from = page::parse_time(&range.from).ok_or_else(|| Problem::from(INVALID).at("/from"))?;
     let to = page::parse_time(&range.to).ok_or_else(|| Problem::from(INVALID).at("/to"))?;
     if to < from {
@@ -261,9 +246,9 @@ pub async fn replay(
     // Count the range and not the inserted rows: an earlier attempt whose response was lost may have inserted them.
     let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
     let count = api.hub.store.read(sql, &range).await?.first().map_or(0, |row| row.int(0));
-    let response = json!({ "id": replay, "deliveries": count, "expired": expired, "more": rest.is_some(),
-        "next_from": rest.map(clock::rfc3339_of) });
-    Ok((StatusCode::ACCEPTED, Json(response)).into_response())
+    let next_from = Some(rest.map(clock::rfc3339_of));
+    let response = wire::Replay { id: replay, deliveries: count, expired: Some(expired), more: rest.is_some(), next_from };
+    Ok(Reply::new(StatusCode::ACCEPTED, response))
 }
 
 #[cfg(test)]

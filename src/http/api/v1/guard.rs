@@ -21,7 +21,9 @@ use sources::http_push::{
 };
 
 use super::{
-    Api, Caller, idempotency, openapi,
+    Api, Caller, aid,
+    idempotency::{self, StoredResponse},
+    lookups, operations,
     problem::{
         BODY, BROKEN, CERTIFICATE, ENDED, METHOD, NO_IDEMPOTENCY_KEY, NOT_ALLOWED, NOT_FOUND, PARAMETER, Problem, ProblemMarker,
         RATE, TOO_LARGE, UNFINISHED,
@@ -125,7 +127,7 @@ async fn run(api: &Api, caller: &Caller, trace: &str, mut parts: Parts, bytes: B
     let work = async move {
         match idempotency::begin(&api, &idempotent).await {
             Err(problem) => problem.into_response(),
-            Ok(Some(stored)) => match stored.check(&api, &caller, &path, &bytes).await {
+            Ok(Some(stored)) => match check_replay(&stored, &api, &caller, &path, &bytes).await {
                 Ok(()) => stored.into_response(),
                 Err(problem) => problem.into_response(),
             },
@@ -135,11 +137,30 @@ async fn run(api: &Api, caller: &Caller, trace: &str, mut parts: Parts, bytes: B
     server::cancel_safe::run_to_completion(work).await.unwrap_or_else(|| Problem::from(BROKEN).into_response())
 }
 
+/// Checks that the stored response may still be replayed. The repeat is rejected if an authorisation was revoked, an
+/// agreement ended or narrowed, a record withdrawn, a settlement reversed or a visit cancelled in the meantime. The
+/// handler is never run again, because it would count and audit the request twice.
+async fn check_replay(stored: &StoredResponse, api: &Api, caller: &Caller, path: &str, bytes: &[u8]) -> Result<(), Problem> {
+    if !stored.status.is_success() {
+        return Ok(());
+    }
+    if path.starts_with("/v1/queries/") {
+        return lookups::may_repeat(api, caller, bytes, &stored.body).await;
+    }
+    if path.starts_with("/v1/aid/") {
+        aid::may_repeat(api, caller, bytes)?;
+    }
+    if path.starts_with("/v1/aid/visits") {
+        return aid::check_visit_unchanged(api, caller, bytes, &stored.body).await;
+    }
+    if path == "/v1/aid/settlements" { aid::check_not_reversed(api, &stored.body).await } else { Ok(()) }
+}
+
 /// Reads the body, authenticates the caller, and checks its certificate, rate limit and agreement. Returns the caller and the
 /// body.
 async fn admit(api: &Api, parts: &mut Parts, body: Body) -> Result<(Caller, Bytes), Problem> {
     let path = parts.extensions.get::<MatchedPath>().map_or_else(String::new, |path| path.as_str().to_owned());
-    if !openapi::supports_method(&path, parts.method.as_str()) {
+    if !operations::supports_method(&path, parts.method.as_str()) {
         return Err(METHOD.into());
     }
     let limit = if path.ends_with("/file") { MAX_FILE_BYTES } else { MAX_BODY_BYTES };

@@ -10,7 +10,7 @@ use axum::{
 use sha2::{Digest, Sha256};
 
 use super::{
-    Api, Caller, aid, lookups,
+    Api,
     problem::{BROKEN, IN_FLIGHT, OTHER_REQUEST, Problem, ProblemMarker},
 };
 use crate::repository::{self, KeyClaim, NewResponse};
@@ -103,29 +103,8 @@ impl IdempotentRequest {
 
 /// The stored response of an earlier request with the same `Idempotency-Key`.
 pub struct StoredResponse {
-    status: StatusCode,
-    body: Vec<u8>,
-}
-
-impl StoredResponse {
-    /// Checks that the stored response may still be replayed. The repeat is rejected if an authorisation was revoked, an
-    /// agreement ended or narrowed, a record withdrawn, a settlement reversed or a visit cancelled in the meantime. The
-    /// handler is never run again, because it would count and audit the request twice.
-    pub async fn check(&self, api: &Api, caller: &Caller, path: &str, bytes: &[u8]) -> Result<(), Problem> {
-        if !self.status.is_success() {
-            return Ok(());
-        }
-        if path.starts_with("/v1/queries/") {
-            return lookups::may_repeat(api, caller, bytes, &self.body).await;
-        }
-        if path.starts_with("/v1/aid/") {
-            aid::may_repeat(api, caller, bytes)?;
-        }
-        if path.starts_with("/v1/aid/visits") {
-            return aid::check_visit_unchanged(api, caller, bytes, &self.body).await;
-        }
-        if path == "/v1/aid/settlements" { aid::check_not_reversed(api, &self.body).await } else { Ok(()) }
-    }
+    pub(super) status: StatusCode,
+    pub(super) body: Vec<u8>,
 }
 
 impl IntoResponse for StoredResponse {

@@ -1,6 +1,12 @@
 //! Parses JSON request bodies, tolerating the habits of partners' JSON libraries. Errors give the location and the cause, but
 //! never a value.
 
+use std::marker::PhantomData;
+
+use axum::{
+    body::Bytes,
+    extract::{FromRequest, Request, rejection::BytesRejection},
+};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use serde_path_to_error::Segment;
@@ -13,6 +19,31 @@ use formats::bom;
 /// Maximum number of field names per body whose nulls are dropped. Each name costs another deserialization, and the sender
 /// controls the keys of a map.
 const MAX_NULL_FIELDS: usize = 32;
+
+/// An unparsed request body that the OpenAPI document describes as `T`. Parsing is a separate step, so that a handler can
+/// check permissions first.
+pub struct RequestBody<T>(Bytes, PhantomData<fn() -> T>);
+
+impl<T, S: Send + Sync> FromRequest<S> for RequestBody<T> {
+    type Rejection = BytesRejection;
+
+    async fn from_request(request: Request, state: &S) -> Result<Self, BytesRejection> {
+        Ok(Self(Bytes::from_request(request, state).await?, PhantomData))
+    }
+}
+
+impl<T> RequestBody<T> {
+    /// Returns the raw body, for requests that a service validates by its own rules.
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl<T: DeserializeOwned> RequestBody<T> {
+    pub(super) fn parse(&self) -> Result<T, Problem> {
+        body(&self.0)
+    }
+}
 
 /// Deserializes a request body. A known field that is null is treated as absent.
 pub(super) fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {

@@ -1,18 +1,17 @@
 //! Partners' request-signing keys: serial numbers, key rotation with an overlap, and the `/v1/keys` endpoints.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
+    response::NoContent,
 };
-use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, format_time,
+    Api, Caller, Reply, RequestBody, format_time,
     problem::{CONFLICT, INVALID, NOT_FOUND, Problem},
+    wire,
 };
 use crate::repository::{self, RetiredKey};
 pub use crate::repository::{Key, load_keys as load_all};
@@ -40,16 +39,17 @@ impl Key {
         !self.is_retired && (self.valid_to == 0 || now < self.valid_to)
     }
 
-    fn show(&self, used: i64) -> Value {
-        json!({
-            "keyid": self.id(),
-            "serial": self.serial,
-            "public_key": self.public,
-            "added_at": format_time(self.added_at),
-            "valid_to": if self.valid_to == 0 { None } else { format_time(self.valid_to) },
-            "valid": self.is_valid(clock::millis()),
-            "in_use": self.serial == used,
-        })
+    /// Converts the key for a response. `used` is the serial number of the key that signed the request.
+    fn to_body(&self, used: i64) -> wire::Key {
+        wire::Key {
+            keyid: self.id(),
+            serial: self.serial,
+            public_key: self.public.clone(),
+            added_at: format_time(self.added_at),
+            valid_to: if self.valid_to == 0 { None } else { format_time(self.valid_to) },
+            valid: self.is_valid(clock::millis()),
+            in_use: self.serial == used,
+        }
     }
 }
 
@@ -142,28 +142,26 @@ pub(super) fn signed_by(caller: &Caller) -> String {
 }
 
 /// Handles `GET /v1/keys`: lists the caller's keys and the hub's public key.
-pub async fn list(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Result<Response, Problem> {
+pub async fn list(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Result<Reply<wire::KeyList>, Problem> {
     let keys = load_all(&api.hub.store, &caller.partner).await?;
-    let keys: Vec<Value> = keys.iter().map(|key| key.show(caller.serial)).collect();
+    let keys = keys.iter().map(|key| key.to_body(caller.serial)).collect();
     // The partner uses this key to verify messages that the hub signs specifically for it.
-    let hub = exchange::public_key(&api.hub.keys, &caller.partner);
-    Ok(Json(json!({ "keys": keys, "hub_key": hub })).into_response())
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct NewKey {
-    public_key: String,
+    let hub_key = exchange::public_key(&api.hub.keys, &caller.partner);
+    Ok(Reply::ok(wire::KeyList { keys, hub_key }))
 }
 
 /// Handles `POST /v1/keys`: adds a public key, which starts a rotation.
-pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
-    let new: NewKey = body(&bytes)?;
+pub async fn create(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    body: RequestBody<wire::NewKey>,
+) -> Result<Reply<wire::Key>, Problem> {
+    let new = body.parse()?;
     let public =
         algorithm::public(&new.public_key).map_err(|fault| Problem::from(INVALID).at("/public_key").detail(fault.message))?;
     let who = signed_by(&caller);
     match add(&api.hub.store, &caller.partner, public.as_ref(), Actor::new(&who, &api.hub.keys)).await? {
-        Some(key) => Ok((StatusCode::CREATED, Json(key.show(caller.serial))).into_response()),
+        Some(key) => Ok(Reply::new(StatusCode::CREATED, key.to_body(caller.serial))),
         None => Err(Problem::from(CONFLICT).detail("the key is already retired, or four keys are already active: retire one")),
     }
 }
@@ -173,14 +171,14 @@ pub async fn remove(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(serial): Path<String>,
-) -> Result<Response, Problem> {
+) -> Result<NoContent, Problem> {
     let serial: i64 = serial.parse().map_err(|_| Problem::from(NOT_FOUND))?;
     if serial == caller.serial {
         return Err(Problem::from(CONFLICT).detail("a key cannot retire itself: sign the request with the new key"));
     }
     let who = signed_by(&caller);
     if retire_by(&api.hub.store, &caller, serial, Actor::new(&who, &api.hub.keys)).await? {
-        Ok(StatusCode::NO_CONTENT.into_response())
+        Ok(NoContent)
     } else {
         Err(NOT_FOUND.into())
     }

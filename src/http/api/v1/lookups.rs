@@ -2,21 +2,20 @@
 //! agreement covers.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, State},
     http::header,
-    response::{IntoResponse, Response},
 };
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::{
-    Api, Caller, body,
+    Api, Caller, Reply, RequestBody, body,
     idempotency::IdempotentRequest,
     problem::{ASKED_OFTEN, CONFLICT, NOT_ALLOWED, NOT_ASKABLE, Problem, QUESTION, UNAVAILABLE},
+    wire,
 };
 use errors::Fault;
-use lookup::{INVALID_REQUEST, LookupError, LookupRequest, LookupResponse, MAX_RECORDS, NO_AGREEMENT, TOO_MANY};
+use lookup::{INVALID_REQUEST, LookupError, LookupRequest, LookupResponse, MAX_RECORDS, NO_AGREEMENT, PersonIdentity, TOO_MANY};
 use model::clock;
 
 /// Handles `POST /v1/queries/{dataset}`: runs a lookup.
@@ -25,22 +24,29 @@ pub async fn ask(
     Extension(caller): Extension<Caller>,
     Path(dataset): Path<String>,
     Extension(request): Extension<IdempotentRequest>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
-    let lookup: LookupRequest = body(&bytes)?;
+    body: RequestBody<wire::Question>,
+) -> Result<Reply<wire::QuestionAnswer>, Problem> {
+    let lookup = to_lookup(body.parse()?);
     let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
     let id = request.keyed_id(&api, "qu");
     let answer =
         lookup::LookupService::new(&api.hub).answer(persons, caller.slug(), &dataset, &id, &lookup).await.map_err(to_problem)?;
-    let records = records(&api, &caller, &answer).await?;
-    let body = json!({ "question": id, "dataset": dataset, "agreement": answer.agreement, "purpose": answer.purpose,
-        "as_of": clock::rfc3339(clock::now()), "records": records, "next": answer.next });
-    Ok(([(header::CACHE_CONTROL, "no-store")], Json(body)).into_response())
+    let records = records(&api, &caller, &answer).await?.into_iter().map(wire::Prebuilt::from).collect();
+    let LookupResponse { agreement, purpose, next, .. } = answer;
+    let response =
+        wire::QuestionAnswer { question: id, dataset, agreement, purpose, as_of: clock::rfc3339(clock::now()), records, next };
+    Ok(Reply::ok(response).header(header::CACHE_CONTROL, "no-store"))
+}
+
+fn to_lookup(request: wire::Question) -> LookupRequest {
+    let wire::Question { operator, reason, person, number, agreement, authorisation, limit, after } = request;
+    let person = person.map(|wire::PersonIdentity { name, id_number }| PersonIdentity { name, id_number });
+    LookupRequest { operator, reason, person, number, agreement, authorisation, limit, after }
 }
 
 /// Checks that the caller may still see every record in the `stored` response. Records added since then do not matter.
 pub(super) async fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8], stored: &[u8]) -> Result<(), Problem> {
-    let (lookup, stored): (LookupRequest, Value) = (body(bytes)?, body(stored)?);
+    let (lookup, stored): (LookupRequest, Value) = (to_lookup(body(bytes)?), body(stored)?);
     // Use the maximum limit, because new records may have pushed earlier ones to the next page.
     let lookup = LookupRequest { limit: Some(MAX_RECORDS), ..lookup };
     let persons = api.persons.as_ref().ok_or_else(|| Problem::from(UNAVAILABLE))?;
@@ -75,14 +81,7 @@ fn to_problem(lookup_error: LookupError) -> Problem {
     match fault.code {
         INVALID_REQUEST => at(QUESTION.into(), &fault).detail(fault.expected.unwrap_or(fault.message)),
         NO_AGREEMENT => NOT_ASKABLE.into(),
-        TOO_MANY => Problem::from(ASKED_OFTEN).retry_after(until_tomorrow()),
+        TOO_MANY => Problem::from(ASKED_OFTEN).retry_tomorrow(),
         _ => at(NOT_ALLOWED.into(), &fault).detail(format!("{}: {}", fault.code, fault.message)),
     }
-}
-
-/// Returns the number of seconds until midnight.
-pub(super) fn until_tomorrow() -> u64 {
-    let now = clock::now();
-    let elapsed = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
-    86_400 - elapsed
 }

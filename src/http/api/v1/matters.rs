@@ -1,17 +1,14 @@
 //! `/v1/matters`: the community service requests assigned to a department, and the processing steps that it reports.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, RawQuery, State},
-    response::{IntoResponse, Response},
 };
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, page,
+    Api, Caller, Reply, RequestBody, page,
     problem::{INVALID, KINDS, NOT_FOUND, Problem, UNAVAILABLE},
+    to_wire, wire,
 };
 use community::{
     NO_MATTER, NO_REQUEST,
@@ -44,13 +41,15 @@ pub(super) fn to_problem(fault: Fault) -> Problem {
     fault.place.pointer.into_iter().fold(problem, Problem::at)
 }
 
-/// Builds the JSON of a service request for its department, with the result and the steps allowed next.
-fn matter_json(api: &Api, caller: &Caller, matter: &Matter) -> Result<Value, Problem> {
+/// Builds the view of a service request for its department, with the result and the steps allowed next.
+fn department_view(api: &Api, caller: &Caller, matter: &Matter) -> Result<wire::Matter, Problem> {
     let service = api.hub.services();
-    let mut view = partner_view::shown_to(&service, &caller.partner, matter).ok_or(NOT_FOUND)?;
-    view["result"] = partner_view::result_for(&service, &caller.partner, matter)?.unwrap_or_default();
-    view["legal_steps"] = json!(actions::allowed_steps(matter, &MatterActor::Department(caller.partner.clone())));
-    Ok(view)
+    let view = partner_view::shown_to(&service, &caller.partner, matter).ok_or(NOT_FOUND)?;
+    Ok(wire::Matter {
+        result: Some(partner_view::result_for(&service, &caller.partner, matter)?.map(wire::Prebuilt::from)),
+        legal_steps: Some(actions::allowed_steps(matter, &MatterActor::Department(caller.partner.clone()))),
+        ..to_wire(&view)?
+    })
 }
 
 /// Handles `GET /v1/matters`: lists the service requests assigned to the caller.
@@ -58,15 +57,15 @@ pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::MatterList>, Problem> {
     let page = page::page(query.as_deref())?;
     let (at, id) = page.after.unwrap_or((i64::MIN, String::new()));
     let range = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
     let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, i64::from(page.limit) + 1).await?;
     let (matters, next) = page::split_page(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));
     let service = api.hub.services();
-    let lines: Vec<Value> = matters.iter().filter_map(|one| partner_view::shown_to(&service, &caller.partner, one)).collect();
-    Ok(Json(json!({ "matters": lines, "next": next })).into_response())
+    let views = matters.iter().filter_map(|one| partner_view::shown_to(&service, &caller.partner, one));
+    Ok(Reply::ok(wire::MatterList { matters: views.map(|view| to_wire(&view)).collect::<Result<_, _>>()?, next }))
 }
 
 /// Handles `GET /v1/matters/{id}`: returns a service request assigned to the caller.
@@ -74,34 +73,12 @@ pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::Matter>, Problem> {
     let matter = list::find_matter(&api.hub.store, &id).await.map_err(to_problem)?;
     if matter.partner != caller.partner {
         return Err(NOT_FOUND.into());
     }
-    Ok(Json(matter_json(&api, &caller, &matter)?).into_response())
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct StepRequest {
-    step: String,
-    #[serde(default)]
-    at: Option<String>,
-    #[serde(default)]
-    reason: String,
-    #[serde(default)]
-    dept: String,
-    #[serde(default)]
-    result: StepResult,
-}
-
-#[derive(Deserialize, Default)]
-#[serde(deny_unknown_fields)]
-struct StepResult {
-    decision: String,
-    #[serde(default)]
-    document_no: String,
+    Ok(Reply::ok(department_view(&api, &caller, &matter)?))
 }
 
 /// Handles `POST /v1/matters/{id}/steps`: records a processing step.
@@ -109,9 +86,9 @@ pub async fn step(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
-    let request: StepRequest = body(&bytes)?;
+    body: RequestBody<wire::Step>,
+) -> Result<Reply<wire::StepDone>, Problem> {
+    let request = body.parse()?;
     // A future-dated step would make every later step look stale.
     let latest = clock::millis() + MAX_CLOCK_AHEAD_MS;
     let wrong = || Problem::from(INVALID).at("/at").detail("a time in the past, with its zone: 2017-07-03T09:00:00+08:00");
@@ -120,7 +97,7 @@ pub async fn step(
         .map(|text| page::parse_time(&text).filter(|at| *at <= latest).ok_or_else(wrong))
         .transpose()?
         .unwrap_or_default();
-    let StepResult { decision, document_no } = request.result;
+    let wire::MatterResult { decision, document_no } = request.result;
     let input = StepInput { step: request.step, at, reason: request.reason, dept: request.dept, decision, document_no, score: 0 };
     let who = MatterActor::Department(caller.partner.clone());
     let matter = list::find_matter(&api.hub.store, &id).await.map_err(to_problem)?;
@@ -129,11 +106,10 @@ pub async fn step(
     }
     let done = act(&api.hub.services(), &id, &who, &input).await.map_err(to_problem)?;
     // A department may no longer see a service request that it has returned.
-    let mut response = if done.matter.partner == caller.partner {
-        matter_json(&api, &caller, &done.matter)?
+    Ok(Reply::ok(if done.matter.partner == caller.partner {
+        let view = department_view(&api, &caller, &done.matter)?;
+        wire::StepDone::Matter(Box::new(wire::Matter { repeated: Some(done.repeated), ..view }))
     } else {
-        json!({ "id": done.matter.id, "status": "RETURNED" })
-    };
-    response["repeated"] = json!(done.repeated);
-    Ok(Json(response).into_response())
+        wire::StepDone::GivenBack(wire::GivenBack { id: done.matter.id, status: "RETURNED".to_owned(), repeated: done.repeated })
+    }))
 }

@@ -1,6 +1,6 @@
 //! The partner API under `/v1`, with signed requests, idempotency keys and RFC 9457 errors.
 //!
-//! [`guard`] authenticates requests. [`openapi`] lists and describes all operations. Most other modules implement one
+//! [`guard`] authenticates requests. [`wire`] defines the bodies, and [`openapi`] describes all operations. Most other modules implement one
 //! resource each.
 
 pub mod aid;
@@ -23,9 +23,11 @@ pub mod lookups;
 pub mod matters;
 pub mod meta;
 pub mod openapi;
+mod operations;
 pub mod page;
 pub mod problem;
 pub mod queries;
+mod reply;
 pub mod requests;
 pub mod sandbox;
 pub mod schemas;
@@ -37,8 +39,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use axum::{Router, extract::DefaultBodyLimit, middleware};
 use governor::{DefaultDirectRateLimiter, DefaultKeyedRateLimiter};
 
+use crate::wire;
 use identity::index::StoreIndex;
-use json_body::{body, strict};
+use json_body::{RequestBody, body, strict};
+use reply::{Reply, to_wire};
 use runtime::Hub;
 use server::methods::{delete, get, post, put};
 use settlement::{institution_api::InstitutionApi, processing::SettlementService};
@@ -98,18 +102,23 @@ fn settlement_api(hub: &Hub) -> InstitutionApi {
     InstitutionApi::new(service, hub.config.settlement.bill_days)
 }
 
-/// Returns all partner API and SOAP routes.
-pub fn routes(hub: Arc<Hub>) -> Router {
-    let partners = hub.agreements.partners().iter();
-    let rates = partners.map(|partner| (partner.slug.clone(), guard::limiter(partner.requests_per_second))).collect();
-    let persons = hub.policies.index(&hub.store, &hub.keys).ok().map(Arc::new);
-    let api = Api {
-        settlement: settlement_api(&hub),
-        persons,
-        institution_rates: Arc::new(guard::institution_limiter()),
-        rates: Arc::new(rates),
-        hub,
-    };
+impl Api {
+    pub(crate) fn new(hub: Arc<Hub>) -> Self {
+        let partners = hub.agreements.partners().iter();
+        let rates = partners.map(|partner| (partner.slug.clone(), guard::limiter(partner.requests_per_second))).collect();
+        let persons = hub.policies.index(&hub.store, &hub.keys).ok().map(Arc::new);
+        Self {
+            settlement: settlement_api(&hub),
+            persons,
+            institution_rates: Arc::new(guard::institution_limiter()),
+            rates: Arc::new(rates),
+            hub,
+        }
+    }
+}
+
+/// Returns all routes under `/v1`.
+pub(crate) fn routes(api: &Api) -> Router<Api> {
     let open = Router::new()
         .route("/v1/openapi.json", get(openapi::json))
         .route("/v1/docs", get(openapi::page))
@@ -160,8 +169,7 @@ pub fn routes(hub: Arc<Hub>) -> Router {
         .route_layer(middleware::from_fn_with_state(api.clone(), guard::signed))
         // The middleware enforces its own body limits, and the limit for files exceeds the framework's 2 MiB.
         .route_layer(DefaultBodyLimit::disable());
-    let open = open.merge(super::soap::routes());
-    open.merge(signed).with_state(api)
+    open.merge(signed)
 }
 
 /// Formats Unix milliseconds as RFC 3339. Returns `None` if the time cannot be formatted.

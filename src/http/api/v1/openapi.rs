@@ -1,25 +1,25 @@
 //! The API description. One table of operations drives the OpenAPI 3.1 document (`/v1/openapi.json`), the HTML reference
 //! (`/v1/docs`, with no scripts or external resources) and the HTTP method check. A test compares the table with the routes.
 //!
-//! The request and response schemas that the table refers to are in `shapes/`, one file per resource.
+//! The request and response schemas are derived from the [`wire`] types in the handlers' signatures.
 
+mod bodies;
 mod html;
-mod shapes;
-mod table;
 
 use axum::{
-    Json,
     extract::RawQuery,
     http::header,
     response::{IntoResponse, Response},
 };
 use serde_json::{Map, Value, json};
 
-pub use table::{OPERATIONS, Operation, operations, supports_method};
+pub use super::operations::{OPERATIONS, Operation};
+use bodies::{Bodies, Component, Content};
 
 use super::{
-    page,
+    Reply, page,
     problem::{KINDS, Problem},
+    wire,
 };
 
 const JSON: &str = "application/json";
@@ -28,9 +28,9 @@ const JSON: &str = "application/json";
 const KINDS_OF_JSON: [(&str, &str); 2] = [("DatasetSchema", "application/schema+json"), ("Feed", "application/feed+json")];
 
 /// Handles `GET /v1/openapi.json`: returns the OpenAPI document.
-pub async fn json(RawQuery(query): RawQuery) -> Result<Response, Problem> {
+pub async fn json(RawQuery(query): RawQuery) -> Result<Reply<wire::Description>, Problem> {
     page::no_parameters(query.as_deref())?;
-    Ok(Json(document()).into_response())
+    Ok(Reply::ok(wire::Description(document())))
 }
 
 /// Builds the complete OpenAPI document.
@@ -57,14 +57,14 @@ pub fn document() -> Value {
             "securitySchemes": {
                 "signature": { "type": "apiKey", "in": "header", "name": "signature", "description": "RFC 9421, together with signature-input" }
             },
-            "schemas": shapes::components(),
+            "schemas": bodies::components(),
             "headers": { "trace-id": { "schema": { "type": "string" }, "description": "Quote it when you ask about this request" } },
         },
     })
 }
 
-fn reference(component: &str) -> Value {
-    json!({ "schema": { "$ref": format!("#/components/schemas/{component}") } })
+fn reference(component: &Component) -> Value {
+    json!({ "schema": { "$ref": format!("#/components/schemas/{}", component.name) } })
 }
 
 /// Describes the webhook request that the hub sends to a partner's URL.
@@ -83,8 +83,8 @@ fn webhook() -> Value {
                  signature is enough"),
         ],
         "requestBody": { "required": true, "content": {
-            "application/cloudevents+json": reference("Event"),
-            "application/cloudevents-batch+json": reference("EventBatch"),
+            "application/cloudevents+json": reference(&Component::of::<wire::Event>()),
+            "application/cloudevents-batch+json": reference(&Component::of::<wire::EventBatch>()),
         } },
         "responses": {
             "2XX": { "description": "You have stored the event, unless a JSON body reports a failure" },
@@ -99,6 +99,7 @@ fn webhook() -> Value {
 const OPTIONAL_BODY: &str = "OwnInstitution";
 
 fn described(operation: &Operation) -> Value {
+    let Bodies { request, response } = bodies::of(operation);
     let mut parameters: Vec<Value> = path_parameters(operation.path);
     parameters.extend(operation.query.iter().map(|name| parameter(name)));
     if operation.method == "POST" {
@@ -112,14 +113,14 @@ fn described(operation: &Operation) -> Value {
         "description": operation.zh,
         "tags": [operation.path.split('/').nth(2).unwrap_or_default()],
         "parameters": parameters,
-        "responses": responses(operation),
+        "responses": responses(operation, &response),
         "security": if operation.signed { json!([{ "signature": [] }]) } else { json!([]) },
     });
-    if !operation.body.is_empty() {
+    if let Some(request) = request {
         // Client generators do not support NDJSON, so the file is declared as bytes and the schema describes its content.
         let media = if operation.method == "PUT" { "application/octet-stream" } else { JSON };
-        let required = operation.body != OPTIONAL_BODY;
-        described["requestBody"] = json!({ "required": required, "content": { media: reference(operation.body) } });
+        let required = request.name != OPTIONAL_BODY;
+        described["requestBody"] = json!({ "required": required, "content": { media: reference(&request) } });
     }
     described
 }
@@ -162,14 +163,14 @@ fn parameter(name: &str) -> Value {
 /// Operations that return 200 instead of 201 if the same thing was already done under another `Idempotency-Key`.
 const REPEATABLE: [&str; 4] = ["open_dispute", "register_visit", "settle", "reverse_settlement"];
 
-fn responses(operation: &Operation) -> Value {
+fn responses(operation: &Operation, success: &Content) -> Value {
     let trace = json!({ "trace-id": { "$ref": "#/components/headers/trace-id" } });
     let mut responses = Map::new();
-    let content = match operation.answer {
-        "" => json!({}),
-        media if media.contains('/') => json!({ media: { "schema": { "type": "string" } } }),
-        component => {
-            let special = KINDS_OF_JSON.iter().find(|(name, _)| *name == component);
+    let content = match success {
+        Content::Empty => json!({}),
+        Content::Text(media) => json!({ *media: { "schema": { "type": "string" } } }),
+        Content::Json(component) => {
+            let special = KINDS_OF_JSON.iter().find(|(name, _)| *name == component.name);
             json!({ special.map_or(JSON, |(_, media)| media): reference(component) })
         }
     };
@@ -196,7 +197,7 @@ fn responses(operation: &Operation) -> Value {
             json!({
                 "description": codes.join("; "),
                 "headers": trace,
-                "content": { "application/problem+json": reference("Problem") },
+                "content": { "application/problem+json": reference(&Component::of::<wire::Problem>()) },
             }),
         );
     }
@@ -239,7 +240,8 @@ mod tests {
     fn every_settlement_call_can_name_its_institution() {
         let document = document();
         for operation in OPERATIONS.iter().filter(|operation| operation.path.starts_with("/v1/aid/")) {
-            let in_body = document["components"]["schemas"][operation.body]["properties"]["institution"].is_object();
+            let body = bodies::of(operation).request.map(|body| body.name).unwrap_or_default();
+            let in_body = document["components"]["schemas"][&*body]["properties"]["institution"].is_object();
             let can = if operation.method == "GET" { operation.query.contains(&"institution") } else { in_body };
             assert!(can, "{}", operation.id);
         }

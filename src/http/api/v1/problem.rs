@@ -8,9 +8,10 @@ use axum::{
 };
 use serde_json::{Value, json};
 
-use super::chinese;
 pub use super::kinds::*;
+use super::{chinese, wire};
 use crypto::signature::{self, sign::nonce};
+use model::clock;
 
 /// An error response of the partner API.
 #[derive(Clone)]
@@ -53,26 +54,34 @@ impl Problem {
         self
     }
 
+    /// Tells the client to retry at midnight, when daily limits are reset.
+    pub(super) fn retry_tomorrow(self) -> Self {
+        let now = clock::now();
+        let elapsed = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
+        self.retry_after(86_400 - elapsed)
+    }
+
     /// Builds the JSON body with the given trace ID.
     pub fn body(&self, trace: &str) -> Value {
         let kind = self.kind;
-        let mut body = json!({
-            "type": format!("/v1/meta/errors#{}", kind.code),
-            "title": kind.status.canonical_reason(),
-            "status": kind.status.as_u16(),
-            "detail": self.detail.as_deref().unwrap_or(kind.en),
-            "code": kind.code,
-            "pointer": self.pointer,
-            "message": { "en": kind.en, "zh": kind.zh },
-            "hint": kind.hint,
-            "zh": { "detail": self.detail.as_deref().map_or_else(|| kind.zh.to_owned(), |detail| chinese::detail(detail, kind.zh)), "hint": kind.hint_zh },
-            "retryable": kind.retryable,
-            "trace_id": trace,
-        });
-        if let Some(base) = &self.signature_base {
-            body["signature_base"] = base.as_str().into();
-        }
-        body
+        let detail = self.detail.as_deref();
+        json!(wire::Problem {
+            kind: format!("/v1/meta/errors#{}", kind.code),
+            title: kind.status.canonical_reason().map(str::to_owned),
+            status: kind.status.as_u16().into(),
+            detail: detail.unwrap_or(kind.en).to_owned(),
+            code: kind.code.to_string(),
+            pointer: self.pointer.clone(),
+            message: wire::Words { en: kind.en.to_owned(), zh: kind.zh.to_owned() },
+            hint: kind.hint.to_owned(),
+            zh: wire::ChineseText {
+                detail: detail.map_or_else(|| kind.zh.to_owned(), |detail| chinese::detail(detail, kind.zh)),
+                hint: kind.hint_zh.to_owned(),
+            },
+            retryable: kind.retryable,
+            trace_id: trace.to_owned(),
+            signature_base: self.signature_base.clone(),
+        })
     }
 
     pub fn respond(&self, trace: &str) -> Response {

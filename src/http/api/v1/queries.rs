@@ -2,15 +2,14 @@
 //! query.
 
 use axum::{
-    Extension, Json,
+    Extension,
     extract::{RawQuery, State},
-    response::{IntoResponse, Response},
 };
-use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, page,
+    Api, Caller, Reply, page,
     problem::{NOT_ALLOWED, PARAMETER, Problem, UNAVAILABLE},
+    to_wire, wire,
 };
 use model::event::{Delivery, DeliveryId};
 use verification::{
@@ -26,7 +25,7 @@ pub async fn open(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::OpenQueryList>, Problem> {
     let page = page::page(query.as_deref())?;
     if page.from.or(page.to).is_some() {
         return Err(Problem::from(PARAMETER).at("/query").detail("unknown parameter; known: after and limit"));
@@ -36,8 +35,8 @@ pub async fn open(
     let (at, number) = page.after.unwrap_or((0, String::new()));
     let found = outstanding::list(&books, source.code(), (at, &number), i64::from(page.limit) + 1).await?;
     let (shown, next) = page::split_page(&found, page.limit, |last| page::cursor(last.due_at, &last.number));
-    let queries: Vec<&Value> = shown.iter().map(|one| &one.json).collect();
-    Ok(Json(json!({ "queries": queries, "next": next })).into_response())
+    let queries = shown.iter().map(|query| to_wire(&query.json)).collect::<Result<_, _>>()?;
+    Ok(Reply::ok(wire::OpenQueryList { queries, next }))
 }
 
 pub(super) const NOT_A_PROVIDER: &str = "only data providers can answer queries";

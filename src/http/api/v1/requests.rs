@@ -2,25 +2,21 @@
 //! query that it fetched.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, RawQuery, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
 };
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use super::{
-    Api, Caller, body, format_time, page,
+    Api, Caller, Reply, RequestBody, format_time, page,
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
     queries::NOT_A_PROVIDER,
-    strict,
+    strict, to_wire, wire,
 };
 use errors::Fault;
 use model::clock;
 use verification::{
-    OTHER_REQUEST, UNREADABLE,
+    OTHER_REQUEST, Subject, UNREADABLE,
     answer::{self, AnswerOutcome},
     appeal::{self, AppealInput, NO_APPEAL},
     report,
@@ -34,17 +30,19 @@ pub(super) fn may_verify(api: &Api, caller: &Caller) -> Result<(), Problem> {
 }
 
 /// Handles `POST /v1/requests`: starts the verification of a household.
-pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
+pub async fn create(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    body: RequestBody<wire::VerificationRequest>,
+) -> Result<Reply<wire::RequestTaken>, Problem> {
     may_verify(&api, &caller)?;
-    let request: Request = body(&bytes)?;
+    let request = to_request(body.parse()?);
+    let accepted = |request_no, state: &str, queries| {
+        Reply::new(StatusCode::ACCEPTED, wire::RequestTaken { request_no, state: state.to_owned(), queries })
+    };
     match request::begin(&api.hub.books(), &request, &caller.partner).await {
-        Ok(RequestOutcome::Open { request_no, queries }) => {
-            Ok((StatusCode::ACCEPTED, Json(json!({ "request_no": request_no, "state": "OPEN", "queries": queries })))
-                .into_response())
-        }
-        Ok(RequestOutcome::Duplicate { request_no }) => {
-            Ok((StatusCode::ACCEPTED, Json(json!({ "request_no": request_no, "state": "KNOWN" }))).into_response())
-        }
+        Ok(RequestOutcome::Open { request_no, queries }) => Ok(accepted(request_no, "OPEN", Some(wire::count(queries)))),
+        Ok(RequestOutcome::Duplicate { request_no }) => Ok(accepted(request_no, "KNOWN", None)),
         Ok(RequestOutcome::Refused { fault, .. }) if fault.code == OTHER_REQUEST => {
             Err(Problem::from(CONFLICT).at("/request_no").detail(fault.message))
         }
@@ -52,6 +50,24 @@ pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>
             Err(Problem::from(NOT_ALLOWED).detail(format!("{}: {}", fault.code, fault.message)))
         }
         Err(fault) => Err(to_problem(fault)),
+    }
+}
+
+fn to_request(request: wire::VerificationRequest) -> Request {
+    let subject = |wire::Person { name, id_type, id_number }| Subject { name, id_type, id_number };
+    Request {
+        request_no: request.request_no,
+        authorisation: request.authorisation,
+        purpose: request.purpose,
+        division: request.division,
+        operator: request.operator,
+        as_of: request.as_of,
+        kinds: request.kinds,
+        household: request.household,
+        members: request.members.into_iter().map(subject).collect(),
+        declared: request.declared,
+        standard_month: request.standard_month,
+        providers: request.providers,
     }
 }
 
@@ -91,7 +107,7 @@ pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::RequestList>, Problem> {
     let (page, reported_from) = page::page_and(query.as_deref(), "reported_from")?;
     let bounds = page.newest_first();
     let mut args: Vec<db::Arg> = vec![
@@ -111,13 +127,13 @@ pub async fn list(
     };
     let rows = api.hub.store.read(sql, &args).await?;
     let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(3), &last.text(0)));
-    let requests: Vec<Value> = rows
-        .iter()
-        .map(|row| {
-            json!({ "request_no": row.text(0), "state": row.text(1), "report_version": row.int(2), "asked_at": format_time(row.int(3)) })
-        })
-        .collect();
-    Ok(Json(json!({ "requests": requests, "next": next })).into_response())
+    let line = |row: &db::Row| wire::RequestLine {
+        request_no: row.text(0),
+        state: wire::RequestState(row.text(1)),
+        report_version: row.int(2),
+        asked_at: format_time(row.int(3)),
+    };
+    Ok(Reply::ok(wire::RequestList { requests: rows.iter().map(line).collect(), next }))
 }
 
 /// Handles `GET /v1/requests/{id}`: returns the status and the report of a request.
@@ -126,7 +142,7 @@ pub async fn show(
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::RequestStatus>, Problem> {
     let version = page::version(query.as_deref())?;
     let books = api.hub.books();
     let mut status = report::status(&books, &id).await?.ok_or_else(|| Problem::from(NOT_FOUND))?;
@@ -140,15 +156,7 @@ pub async fn show(
     }
     let report = report::report_for_status(&books, &status, version).await?;
     status["report"] = report.unwrap_or_default();
-    Ok(Json(status).into_response())
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Appeal {
-    provider: String,
-    reason: String,
-    operator: String,
+    Ok(Reply::ok(to_wire(&status)?))
 }
 
 /// Handles `POST /v1/requests/{id}/appeals`: asks for a second query to one provider. The department decides on the appeal.
@@ -156,17 +164,17 @@ pub async fn appeal(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(id): Path<String>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
+    body: RequestBody<wire::Appeal>,
+) -> Result<Reply<wire::AppealTaken>, Problem> {
     may_verify(&api, &caller)?;
-    let input: Appeal = body(&bytes)?;
+    let input = body.parse()?;
     let books = api.hub.books();
     let is_own = report::status(&books, &id).await?.is_some_and(|status| status["asked_by"] == caller.partner.as_str());
     if !is_own {
         return Err(NOT_FOUND.into());
     }
     match appeal::file_appeal(&books, &id, &input.provider, AppealInput { by: &input.operator, reason: &input.reason }).await {
-        Ok(appeal) => Ok((StatusCode::ACCEPTED, Json(json!({ "appeal": appeal, "state": "OPEN" }))).into_response()),
+        Ok(appeal) => Ok(Reply::new(StatusCode::ACCEPTED, wire::AppealTaken { appeal, state: "OPEN".to_owned() })),
         Err(fault) if fault.code == NO_APPEAL => {
             Err(Problem::from(CONFLICT).detail(format!("{}: {}", fault.code, fault.message)))
         }
@@ -175,10 +183,14 @@ pub async fn appeal(
 }
 
 /// Handles `POST /v1/answers`: accepts a provider's answer to a query.
-pub async fn answer(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
+pub async fn answer(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    body: RequestBody<wire::Answer>,
+) -> Result<Reply<wire::AnswerTaken>, Problem> {
     let books = api.hub.books();
     let source = books.providers.of_partner(&caller.partner).ok_or_else(|| Problem::from(NOT_ALLOWED).detail(NOT_A_PROVIDER))?;
-    let value = strict(&bytes)?;
+    let value = strict(body.bytes())?;
     let state = match answer::accept_answer(&books, source.code(), &value).await? {
         AnswerOutcome::New { .. } => "ANSWERED",
         AnswerOutcome::Corrected { .. } => "CORRECTED",
@@ -189,7 +201,7 @@ pub async fn answer(State(api): State<Api>, Extension(caller): Extension<Caller>
             return Err(Problem::from(INVALID).at(fault.place.pointer.unwrap_or_default()).detail(detail));
         }
     };
-    Ok(Json(json!({ "query_no": value["query_no"], "state": state })).into_response())
+    Ok(Reply::ok(wire::AnswerTaken { query_no: value["query_no"].clone().into(), state: state.to_owned() }))
 }
 
 #[cfg(test)]

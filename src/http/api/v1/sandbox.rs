@@ -1,19 +1,12 @@
 //! `/v1/sandbox/trigger`: simulates events in a sandbox. A hub that is not a sandbox rejects it.
 
-use axum::{
-    Extension, Json,
-    body::Bytes,
-    extract::State,
-    http::StatusCode,
-    response::{IntoResponse, Response},
-};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use axum::{Extension, extract::State, http::StatusCode};
 
 use super::{
-    Api, Caller, body,
+    Api, Caller, Reply, RequestBody,
     idempotency::IdempotentRequest,
     problem::{INVALID, NOT_ALLOWED, Problem},
+    to_wire, wire,
 };
 use errors::Fault;
 use model::clock;
@@ -21,17 +14,6 @@ use runtime::sandbox;
 
 /// Maximum time by which one request may advance the clock.
 const MAX_CLOCK_STEP: std::time::Duration = std::time::Duration::from_secs(400 * 86_400);
-
-/// The trigger request. Exactly one of `event`, `outcome`, `forward` and `bank` must be set, and `bank` needs `manner`.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Trigger {
-    event: Option<String>,
-    outcome: Option<String>,
-    forward: Option<String>,
-    bank: Option<String>,
-    manner: Option<String>,
-}
 
 fn invalid_at(pointer: &'static str) -> impl Fn(Fault) -> Problem {
     move |fault| {
@@ -46,33 +28,33 @@ pub async fn trigger(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Extension(request): Extension<IdempotentRequest>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
+    body: RequestBody<wire::Trigger>,
+) -> Result<Reply<wire::Triggered>, Problem> {
     let Some(sandbox) = api.hub.sandbox.get() else {
         return Err(Problem::from(NOT_ALLOWED).detail("this hub is not a sandbox"));
     };
-    let trigger: Trigger = body(&bytes)?;
+    let trigger = body.parse()?;
     // The ID is derived from the request, so a retry creates no duplicate.
     let name = request.id("tr");
-    let response: Value = match trigger {
-        Trigger { event: Some(dataset), outcome: None, forward: None, bank: None, manner: None } => {
-            sandbox::trigger_event(&api.hub, &caller.partner, &dataset, &name).await.map_err(invalid_at("/event"))?
+    let response = match trigger {
+        wire::Trigger { event: Some(dataset), outcome: None, forward: None, bank: None, manner: None } => {
+            to_wire(&sandbox::trigger_event(&api.hub, &caller.partner, &dataset, &name).await.map_err(invalid_at("/event"))?)?
         }
-        Trigger { event: None, outcome: Some(outcome), forward: None, bank: None, manner: None } => {
+        wire::Trigger { event: None, outcome: Some(outcome), forward: None, bank: None, manner: None } => {
             let queries = sandbox::verify(&api.hub, &outcome, &name, &caller.partner).await.map_err(invalid_at("/outcome"))?;
-            json!({ "request_no": name, "queries": queries })
+            wire::Triggered { request_no: Some(name), queries: Some(wire::count(queries)), ..wire::Triggered::default() }
         }
-        Trigger { event: None, outcome: None, forward: Some(by), bank: None, manner: None } => {
+        wire::Trigger { event: None, outcome: None, forward: Some(by), bank: None, manner: None } => {
             let by = clock::duration(&by).filter(|by| *by <= MAX_CLOCK_STEP);
             let expected = "a duration like 3d or 2h, at most 400 days";
             clock::advance(by.ok_or_else(|| Problem::from(INVALID).at("/forward").detail(expected))?);
-            json!({ "now": clock::rfc3339(clock::now()) })
+            wire::Triggered { now: Some(clock::rfc3339(clock::now())), ..wire::Triggered::default() }
         }
-        Trigger { event: None, outcome: None, forward: None, bank: Some(bank), manner: Some(manner) } => {
+        wire::Trigger { event: None, outcome: None, forward: None, bank: Some(bank), manner: Some(manner) } => {
             sandbox.behave(&bank, &manner).map_err(invalid_at("/bank"))?;
-            json!({ "bank": bank, "manner": manner })
+            wire::Triggered { bank: Some(bank), manner: Some(manner), ..wire::Triggered::default() }
         }
         _ => return Err(Problem::from(INVALID).detail("give one of `event`, `outcome`, `forward`, or `bank` with `manner`")),
     };
-    Ok((StatusCode::ACCEPTED, Json(response)).into_response())
+    Ok(Reply::new(StatusCode::ACCEPTED, response))
 }

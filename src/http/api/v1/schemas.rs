@@ -3,13 +3,13 @@
 use axum::{
     extract::{Path, RawQuery, State},
     http::header,
-    response::{IntoResponse, Response},
 };
 use serde_json::Value;
 
 use super::{
-    Api, page,
+    Api, Reply, page,
     problem::{NOT_FOUND, Problem},
+    wire,
 };
 
 /// Handles `GET /v1/schemas/{dataset}/{version}`: returns the dataset schema shared by all partners.
@@ -17,7 +17,7 @@ pub async fn show(
     State(api): State<Api>,
     Path((dataset, version)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::DatasetSchema>, Problem> {
     page::no_parameters(query.as_deref())?;
     respond(crate::delivered_schema::shared_schema(&api.hub, &format!("{dataset}/{version}")).await?)
 }
@@ -27,12 +27,12 @@ pub async fn show_for_partner(
     State(api): State<Api>,
     Path((token, dataset, version)): Path<(String, String, String)>,
     RawQuery(query): RawQuery,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::DatasetSchema>, Problem> {
     page::no_parameters(query.as_deref())?;
     respond(crate::delivered_schema::partner_schema(&api.hub, &token, &format!("{dataset}/{version}")).await?)
 }
 
-fn respond(schema: Option<Value>) -> Result<Response, Problem> {
+fn respond(schema: Option<Value>) -> Result<Reply<wire::DatasetSchema>, Problem> {
     let schema = schema.ok_or_else(|| Problem::from(NOT_FOUND))?;
-    Ok(([(header::CONTENT_TYPE, "application/schema+json")], schema.to_string()).into_response())
+    Ok(Reply::ok(wire::DatasetSchema(schema)).header(header::CONTENT_TYPE, "application/schema+json"))
 }

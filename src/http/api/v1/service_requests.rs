@@ -2,20 +2,18 @@
 //! ratings.
 
 use axum::{
-    Extension, Json,
-    body::Bytes,
+    Extension,
     extract::{Path, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
 };
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
 use super::{
-    Api, Caller, body,
+    Api, Caller, Reply, RequestBody,
     matters::{MAX_CLOCK_AHEAD_MS, to_problem},
     page,
     problem::{INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
+    to_wire, wire,
 };
 use adapter::event::EventMaker;
 use community::{
@@ -33,13 +31,19 @@ use model::{
 const STATES: [&str; 5] = ["SUBMITTED", "SUPPLEMENT", "ACCEPTED", "NOT_ACCEPTED", "WITHDRAWN"];
 
 /// Handles `POST /v1/service-requests`: validates a request and publishes it as an event.
-pub async fn create(State(api): State<Api>, Extension(caller): Extension<Caller>, bytes: Bytes) -> Result<Response, Problem> {
-    let mut request: Map<String, Value> = body(&bytes)?;
+pub async fn create(
+    State(api): State<Api>,
+    Extension(caller): Extension<Caller>,
+    body: RequestBody<wire::ServiceRequest>,
+) -> Result<Reply<wire::ServiceRequestTaken>, Problem> {
+    // The dataset's schema validates the request, so it is read as a plain object.
+    let mut request: Map<String, Value> = super::body(body.bytes())?;
     normalize_request(&mut request);
     let event = event(&api, &caller, request)?;
     intake::submit_request(api.hub.bus.as_ref(), &api.hub.store, &api.hub.keys, &event).await?;
-    let response = json!({ "request_no": event.data.record["request_no"], "state": "TAKEN", "event": event.id });
-    Ok((StatusCode::ACCEPTED, Json(response)).into_response())
+    let request_no = event.data.record["request_no"].clone().into();
+    let response = wire::ServiceRequestTaken { request_no, state: "TAKEN".to_owned(), event: event.id.to_string() };
+    Ok(Reply::new(StatusCode::ACCEPTED, response))
 }
 
 /// Normalizes a request for the dataset: removes nulls, and converts the materials' times to China time. Client libraries
@@ -145,7 +149,7 @@ pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(number): Path<String>,
-) -> Result<Response, Problem> {
+) -> Result<Reply<wire::ServiceRequestState>, Problem> {
     let service = api.hub.services();
     let (status, matter) = partner_view::find_platform_request(&service, &caller.partner, &number).await.map_err(to_problem)?;
     // Until processing starts, the status is the one that the platform submitted.
@@ -161,15 +165,7 @@ pub async fn show(
         response["result"] = result;
         response["deliveryid"] = json!(delivery.as_str());
     }
-    Ok(Json(response).into_response())
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct RatingRequest {
-    score: i64,
-    #[serde(default)]
-    comment: String,
+    Ok(Reply::ok(to_wire(&response)?))
 }
 
 /// Handles `POST /v1/service-requests/{id}/evaluation`: records the citizen's rating.
@@ -177,16 +173,16 @@ pub async fn evaluate(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
     Path(number): Path<String>,
-    bytes: Bytes,
-) -> Result<Response, Problem> {
-    let RatingRequest { score, comment } = body(&bytes)?;
+    body: RequestBody<wire::Evaluation>,
+) -> Result<Reply<wire::Evaluated>, Problem> {
+    let wire::Evaluation { score, comment } = body.parse()?;
     let service = api.hub.services();
     let (_, matter) = partner_view::find_platform_request(&service, &caller.partner, &number).await.map_err(to_problem)?;
     let id = matter.ok_or_else(|| Problem::from(NOT_FOUND))?.id;
     let input = StepInput { step: "evaluate".to_owned(), score, reason: comment, ..StepInput::default() };
     let done = act(&service, &id, &MatterActor::Citizen(caller.partner), &input).await.map_err(to_problem)?;
-    Ok(Json(json!({ "request_no": number, "status": done.matter.state, "score": done.matter.score, "repeated": done.repeated }))
-        .into_response())
+    let status = wire::MatterStatus(done.matter.state);
+    Ok(Reply::ok(wire::Evaluated { request_no: number, status, score: done.matter.score, repeated: done.repeated }))
 }
 
 #[cfg(test)]

@@ -1,11 +1,10 @@
 //! Lists and replays a partner's undelivered items: rejected by the partner, dead-lettered for another reason, or waiting to
 //! be fetched.
 
-use serde_json::{Value, json};
-
 use super::{
     Api, Caller, format_time, page,
     problem::{PARAMETER, Problem},
+    wire::{self, Delivery, DeliveryList},
 };
 use bus::Queue;
 use db::{Error, Row};
@@ -19,7 +18,7 @@ const SELECT_DEAD_LETTERS: &str =
     "SELECT id, occurrence, at, code, dataset, state FROM dead WHERE stage = 'deliver' AND subscription = $1";
 
 /// Lists one page of the caller's deliveries in `state` (`refused`, `parked` or `waiting`), oldest first.
-pub(super) async fn list(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<Value, Problem> {
+pub(super) async fn list(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<DeliveryList, Problem> {
     match state {
         "refused" | "parked" => list_dead_letters(api, caller, state, page).await,
         "waiting" => waiting(api, caller, page).await,
@@ -32,7 +31,7 @@ fn delivery(caller: &Caller, occurrence: &str) -> String {
     DeliveryId::derive(&Occurrence::from(occurrence), &SubscriptionId::from(caller.partner.as_str())).to_string()
 }
 
-async fn list_dead_letters(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<Value, Problem> {
+async fn list_dead_letters(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<DeliveryList, Problem> {
     let (at, id) = page.after.clone().unwrap_or((i64::MIN, String::new()));
     let operator = if state == "refused" { "=" } else { "<>" };
     let sql = format!(
@@ -50,18 +49,25 @@ async fn list_dead_letters(api: &Api, caller: &Caller, state: &str, page: &page:
     ];
     let rows = api.hub.store.read(&sql, &args).await?;
     let (shown, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(2), &last.text(0)));
-    Ok(json!({ "deliveries": shown.iter().map(|row| dead_letter_json(caller, row)).collect::<Vec<_>>(), "next": next }))
+    Ok(DeliveryList { deliveries: shown.iter().map(|row| dead_letter_body(caller, row)).collect(), next, queued: None })
 }
 
-/// Converts a row of [`SELECT_DEAD_LETTERS`] into the JSON shown to the partner.
-fn dead_letter_json(caller: &Caller, row: &Row) -> Value {
+/// Converts a row of [`SELECT_DEAD_LETTERS`] into the delivery shown to the partner.
+fn dead_letter_body(caller: &Caller, row: &Row) -> Delivery {
     let state = if row.str(3) == REFUSED.to_string() { "refused" } else { "parked" };
-    json!({ "id": delivery(caller, row.str(1)), "state": state, "since": format_time(row.int(2)), "code": row.text(3),
-        "dataset": row.text(4), "resendable": row.str(5) == "parked" })
+    Delivery {
+        id: delivery(caller, row.str(1)),
+        state: Some(state.to_owned()),
+        since: format_time(row.int(2)),
+        code: Some(row.text(3)),
+        dataset: Some(Some(row.text(4))),
+        resendable: row.str(5) == "parked",
+        ..Delivery::default()
+    }
 }
 
 /// Lists the unacknowledged mailbox entries. Deliveries that are still in the hub's queue are only counted.
-async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<Value, Problem> {
+async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<DeliveryList, Problem> {
     let after = page.after.as_ref().map_or(0, |(cursor, _)| *cursor);
     // Start after the acknowledged cursor, because acknowledged rows are kept for a while.
     let sql = "SELECT cursor, delivery_id, at FROM mailbox WHERE partner = $1 AND size > 0 AND cursor > \
@@ -76,13 +82,17 @@ async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<Value,
     ];
     let rows = api.hub.store.read(sql, &args).await?;
     let (shown, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(0), ""));
-    let line = |row: &Row| {
-        let id = original_delivery_id(row.str(1));
-        json!({ "id": id, "state": "waiting", "since": format_time(row.int(2)), "cursor": row.int(0), "resendable": false })
+    let line = |row: &Row| Delivery {
+        id: original_delivery_id(row.str(1)).to_owned(),
+        state: Some("waiting".to_owned()),
+        since: format_time(row.int(2)),
+        cursor: Some(row.int(0)),
+        resendable: false,
+        ..Delivery::default()
     };
     let depth = api.hub.bus.depth(&Queue::Deliver(SubscriptionId::from(caller.slug()))).await.ok();
-    Ok(json!({ "deliveries": shown.iter().map(line).collect::<Vec<_>>(), "next": next,
-        "queued": depth.map(|depth| depth.ready + depth.unsettled) }))
+    let queued = depth.map(|depth| wire::count(depth.ready + depth.unsettled));
+    Ok(DeliveryList { deliveries: shown.iter().map(line).collect(), next, queued: Some(queued) })
 }
 
 /// Finds the caller's dead letter in `state` that has the delivery ID `id`.
@@ -99,11 +109,11 @@ async fn find(api: &Api, caller: &Caller, id: &str, state: &str) -> Result<Optio
     }
 }
 
-/// Returns a dead-lettered delivery by ID, in the same JSON form as the listing.
-pub(super) async fn show(api: &Api, caller: &Caller, id: &str) -> Result<Option<Value>, Error> {
+/// Returns a dead-lettered delivery by ID, in the same form as the listing.
+pub(super) async fn show(api: &Api, caller: &Caller, id: &str) -> Result<Option<Delivery>, Error> {
     for state in ["parked", "replaying", "underway"] {
         if let Some(row) = find(api, caller, id, state).await? {
-            return Ok(Some(dead_letter_json(caller, &row)));
+            return Ok(Some(dead_letter_body(caller, &row)));
         }
     }
     Ok(None)
@@ -143,11 +153,10 @@ impl UndeliveredCsv {
         let Some((state, later)) = self.states.split_first() else { return Ok(None) };
         let found = list(api, &self.caller, state, &self.page).await?;
         let mut text = std::mem::take(&mut self.head).to_owned();
-        for one in found["deliveries"].as_array().into_iter().flatten() {
-            let field = |name: &str| one[name].as_str().unwrap_or_default().to_owned();
-            text.push_str(&format!("{},{},{state},{}\n", field("id"), field("since"), field("code")));
+        for Delivery { id, since, code, .. } in found.deliveries {
+            text.push_str(&format!("{id},{},{state},{}\n", since.unwrap_or_default(), code.unwrap_or_default()));
         }
-        self.page.after = found["next"].as_str().map(page::decode_cursor).transpose()?;
+        self.page.after = found.next.as_deref().map(page::decode_cursor).transpose()?;
         if self.page.after.is_none() {
             self.states = later;
         }

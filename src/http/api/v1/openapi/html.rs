@@ -5,7 +5,10 @@ use std::fmt::Write;
 use quick_xml::escape::escape;
 use serde_json::Value;
 
-use super::{KINDS, OPERATIONS, shapes};
+use super::{
+    KINDS, OPERATIONS,
+    bodies::{self, Bodies, Content},
+};
 
 const HEAD: &str = "<!doctype html><html lang=\"zh-CN\"><head><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
 <title>civilhub 对接单位接口 partner API</title><style>body{font:15px/1.55 system-ui,sans-serif;margin:2rem auto;max-width:64rem;padding:0 1rem;color:#1b1f24}\
@@ -18,17 +21,22 @@ h2,h3{font-size:1.05rem;margin:1.6rem 0 .3rem}.m{display:inline-block;min-width:
 The machine-readable description is <a href=\"/v1/openapi.json\">/v1/openapi.json</a>.</p>";
 
 pub(super) fn page() -> String {
-    let (mut page, shapes) = (HEAD.to_owned(), shapes::components());
+    let (mut page, shapes) = (HEAD.to_owned(), bodies::components());
     for operation in OPERATIONS {
         let (path, en) = (escape(operation.path), escape(operation.en));
         let _ = write!(page, "<h2 id=\"{}\"><span class=\"m\">{}</span><code>{path}</code></h2>", operation.id, operation.method);
         let signed = if operation.signed { "" } else { " No signature needed. 无需签名。" };
-        let media = if operation.answer.contains('/') { operation.answer } else { "" };
+        let Bodies { request, response } = bodies::of(operation);
+        let (media, response) = match response {
+            Content::Empty => ("", None),
+            Content::Text(media) => (media, None),
+            Content::Json(component) => ("", Some(component)),
+        };
         let _ = write!(page, "<p>{en}. {}。{signed} → {} {media}</p>", operation.zh, operation.status);
-        for (label, name) in [("请求 Body", operation.body), ("应答 Answer", operation.answer)] {
-            if let Some(example) = shapes.get(name).map(|shape| &shape["example"]) {
-                let example = serde_json::to_string_pretty(example).unwrap_or_default();
-                let _ = write!(page, "<p>{label}: {}</p><pre>{}</pre>", link(name), escape(example));
+        for (label, component) in [("请求 Body", request), ("应答 Answer", response)] {
+            if let Some(name) = component.map(|component| component.name) {
+                let example = serde_json::to_string_pretty(&shapes[&*name]["example"]).unwrap_or_default();
+                let _ = write!(page, "<p>{label}: {}</p><pre>{}</pre>", link(&name), escape(example));
             }
         }
     }

@@ -1,0 +1,53 @@
+//! Typed success responses. The body type in a handler's signature is the one that the OpenAPI document shows.
+
+use axum::{
+    Json,
+    http::{HeaderMap, HeaderName, HeaderValue, StatusCode},
+    response::{IntoResponse, Response},
+};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+
+use super::problem::{BROKEN, Problem};
+
+/// A successful response with a JSON body of type `T`.
+pub struct Reply<T> {
+    status: StatusCode,
+    headers: HeaderMap,
+    body: T,
+}
+
+impl<T> Reply<T> {
+    pub(super) fn new(status: StatusCode, body: T) -> Self {
+        Self { status, headers: HeaderMap::new(), body }
+    }
+
+    pub(super) fn ok(body: T) -> Self {
+        Self::new(StatusCode::OK, body)
+    }
+
+    pub(super) fn header(mut self, name: HeaderName, value: &'static str) -> Self {
+        self.headers.insert(name, HeaderValue::from_static(value));
+        self
+    }
+}
+
+impl<T: Serialize> IntoResponse for Reply<T> {
+    fn into_response(self) -> Response {
+        // A `Value` sorts its keys, so the bytes and the ETag do not depend on the order of a struct's fields.
+        (self.status, self.headers, Json(json!(self.body))).into_response()
+    }
+}
+
+/// Converts JSON that a service built into its wire type. Undocumented fields are never sent. Debug builds also check that
+/// the conversion changes nothing.
+pub(super) fn to_wire<T: Serialize + DeserializeOwned>(value: &Value) -> Result<T, Problem> {
+    let name = std::any::type_name::<T>();
+    // Do not log the serde error, because it may quote a value.
+    let body = T::deserialize(value).map_err(|_| {
+        tracing::error!(code = %BROKEN.code, body = name, "a response does not match the API description");
+        Problem::from(BROKEN)
+    })?;
+    debug_assert!(json!(body) == *value, "{name} changes the JSON of its service");
+    Ok(body)
+}
