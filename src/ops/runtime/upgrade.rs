@@ -16,10 +16,16 @@ use crate::catalog::HubDefinitions;
 
 /// The steps, in the order in which they run. Add new ones at the end, in this form:
 /// `Step { name: "crate.what_it_does", run: |hub| Box::pin(some_crate::upgrade::step(hub.store, hub.keys)) }`.
-const STEPS: &[Step] = &[Step {
-    name: "supervision.set_missing_due_dates",
-    run: |hub| Box::pin(supervision::upgrade::set_missing_due_dates(hub.store)),
-}];
+const STEPS: &[Step] = &[
+    Step {
+        name: "supervision.set_missing_due_dates",
+        run: |hub| Box::pin(supervision::upgrade::set_missing_due_dates(hub.store)),
+    },
+    Step {
+        name: "verification.fill_query_delivery_ids",
+        run: |hub| Box::pin(verification::upgrade::fill_query_delivery_ids(hub.store, hub.keys)),
+    },
+];
 
 /// How long the other processes wait for the owner of a step after its last renewal.
 const LEASE: Duration = Duration::from_secs(15);

@@ -70,6 +70,18 @@ pub async fn last_cursor(store: &Store, partner: &str) -> Result<i64, Error> {
     Ok(store.read(sql, &[partner.into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
+/// Returns whether a delivery entered a partner's mailbox after `since` (Unix milliseconds).
+pub async fn was_appended_since(store: &Store, partner: &str, delivery_id: &str, since: i64) -> Result<bool, Error> {
+    let sql = "SELECT at FROM mailbox WHERE delivery_id = $1 AND partner = $2 AND at > $3";
+    Ok(!store.read(sql, &[delivery_id.into(), partner.into(), since.into()]).await?.is_empty())
+}
+
+/// Returns the partners that have unacknowledged entries.
+pub async fn partners_with_waiting(store: &Store) -> Result<Vec<String>, Error> {
+    let sql = "SELECT partner FROM mailbox_head WHERE cursor > acknowledged ORDER BY partner";
+    Ok(store.read(sql, &[]).await?.iter().map(|row| row.text(0)).collect())
+}
+
 const CURSORS: &str = "SELECT delivery_id, cursor FROM mailbox WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
 
 /// Returns the cursors of the deliveries that are in a mailbox, by delivery id.

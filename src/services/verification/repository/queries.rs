@@ -569,12 +569,11 @@ pub(crate) async fn counts(store: &Store, request_no: &str) -> Result<Vec<QueryC
     Ok(store.read(sql, &[request_no.into()]).await?.iter().map(count).collect())
 }
 
-/// Returns whether a provider has an acknowledged query with neither a file nor a delivery ID.
-pub(crate) async fn any_without_delivery_id(store: &Store, provider: &str) -> Result<bool, Error> {
+/// Returns whether an acknowledged query has neither a file nor a delivery ID.
+pub(crate) async fn any_without_delivery_id(store: &Store) -> Result<bool, Error> {
     // `|| ''` prevents the use of the index on `file`, which contains every query ever sent without a file.
-    let sql = "SELECT 1 FROM verification_query WHERE state = 'ACKED' AND provider = $1 AND (file || '') = '' \
-               AND delivery_id = '' LIMIT 1";
-    Ok(!store.read(sql, &[provider.into()]).await?.is_empty())
+    let sql = "SELECT 1 FROM verification_query WHERE state = 'ACKED' AND (file || '') = '' AND delivery_id = '' LIMIT 1";
+    Ok(!store.read(sql, &[]).await?.is_empty())
 }
 
 /// Copies missing delivery IDs from a partner's mailbox. `entries` are query numbers with their cursors.
@@ -583,4 +582,10 @@ pub(crate) async fn fill_delivery_ids(store: &Store, partner: &str, entries: &[(
                FROM (SELECT value ->> 0 AS number, CAST(value ->> 1 AS BIGINT) AS place FROM {rows}) AS r, mailbox m \
                WHERE query_no = r.number AND m.partner = $2 AND m.cursor = r.place AND verification_query.delivery_id = ''";
     store.write(sql, &[json_rows(entries.iter().map(|entry| json!(entry))), partner.into()]).await.map(drop)
+}
+
+/// Returns whether a query with this delivery ID was sent after `since` (Unix milliseconds).
+pub async fn was_sent_since(store: &Store, delivery_id: &str, since: i64) -> Result<bool, Error> {
+    let sql = "SELECT query_no FROM verification_query WHERE sent_at > $2 AND delivery_id = $1 LIMIT 1";
+    Ok(!store.read(sql, &[delivery_id.into(), since.into()]).await?.is_empty())
 }

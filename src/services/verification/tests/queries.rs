@@ -240,7 +240,7 @@ async fn the_upgrade_fills_in_the_delivery_id_of_a_format_1_query() {
     let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ($1, 1, 'D', 9, $2, 0)";
     store.write(sql, &[partner.into(), body.into()]).await.unwrap();
     for _ in 0..2 {
-        crate::upgrade::fill_query_delivery_ids(store, keys, providers).await.unwrap();
+        crate::upgrade::fill_query_delivery_ids(store, keys).await.unwrap();
         assert_eq!(store.read("SELECT delivery_id FROM verification_query", &[]).await.unwrap()[0].text(0), "D");
     }
 }
