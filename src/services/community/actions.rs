@@ -7,8 +7,7 @@ use serde_json::json;
 
 use super::{
     CommunityServices, ILLEGAL_STEP, INVALID_TEXT, MATTER_ENDED, MAX_ATTEMPTS, NO_DEPARTMENT, NO_MATTER, NO_SCORE, STALE_STEP,
-    items,
-    link::busy,
+    busy, items,
     matter::{Matter, Step},
     unit_of_work::UnitOfWork,
 };

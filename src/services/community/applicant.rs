@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Map, Value};
 
-use db::{Arg, Error, Tx};
+use crate::repository::requests;
+use db::{Error, Tx};
 use model::event::Event;
 use settings::keys::Keys;
 
@@ -20,11 +21,9 @@ impl Applicants {
     /// Loads the stored records. A record that cannot be decrypted is treated as empty, so that it does not fail the router's
     /// batch.
     pub async fn read<'a>(tx: &mut Tx, keys: &Keys, objects: impl Iterator<Item = &'a String>) -> Result<Self, Error> {
-        let sql =
-            "SELECT r.object_id, r.sequence, r.record FROM {rows} CROSS JOIN service_request r WHERE r.object_id = value ->> 0";
-        let rows = tx.read(sql, &[Arg::rows(objects)]).await?;
+        let stored = requests::applicant_records(tx, objects).await?;
         let record = |sealed: &str| db::sealed::json(keys, sealed).unwrap_or_default();
-        Ok(Self(rows.iter().map(|row| (row.text(0), (row.int(1), record(row.str(2))))).collect()))
+        Ok(Self(stored.into_iter().map(|one| (one.object_id, (one.sequence, record(&one.encrypted_record)))).collect()))
     }
 
     /// Merges a new version into the request's record and returns the record to store. Stale versions are ignored.

@@ -1,11 +1,9 @@
 //! Ingests a request that a platform submits directly. Like any record, it goes through the bus and the router to its matter.
 
-use serde_json::json;
-
 use bus::{Bus, Confirm, Message};
 use db::{Error, Store};
 use ledger::source_counts;
-use model::{clock, event::Event};
+use model::event::Event;
 use settings::keys::Keys;
 
 /// Publishes a request, counts it and stores it for the router. Submitting the same event again is idempotent.
@@ -17,8 +15,7 @@ pub async fn submit_request(bus: &dyn Bus, store: &Store, keys: &Keys, event: &E
         return Err(Error::Unreachable("the message bus did not confirm the request".to_owned()));
     }
     let mut tx = store.begin().await?;
-    let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-    let inserted = tx.execute(sql, &[json!([[event.occurrence]]).to_string().into(), clock::millis().into()]).await?;
+    let inserted = crate::repository::foreign::count_push(&mut tx, event.occurrence.as_str()).await?;
     if inserted > 0 {
         source_counts::count_and_save(&mut tx, keys, std::slice::from_ref(event)).await?;
     }

@@ -11,8 +11,8 @@
 
 use std::sync::Arc;
 
-use db::Store;
-use errors::Code;
+use db::{Error, Store};
+use errors::{Code, Fault};
 use model::agreements::Agreements;
 use settings::keys::Keys;
 
@@ -32,10 +32,10 @@ pub mod persons;
 mod placeholder_applicants;
 mod projection;
 mod publish;
+mod repository;
 mod request;
 mod state_sync;
 mod unit_of_work;
-mod unlink;
 pub mod worker;
 
 pub use projection::{follows, store_events};
@@ -77,4 +77,9 @@ pub struct CommunityServices {
     pub agreements: Arc<Agreements>,
     /// The CLI user whom the ledger names for manual actions. `None` in a running hub.
     pub officer: Option<String>,
+}
+
+/// Returns the error for a change that lost `MAX_ATTEMPTS` races.
+fn busy() -> Fault {
+    Error::Conflict("the service request keeps being changed concurrently".to_owned()).fault()
 }

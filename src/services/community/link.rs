@@ -5,27 +5,21 @@
 //! derived link can change when a later version identifies the citizen. Manual links never change automatically.
 
 mod manual;
+mod unlink;
 
 use sha2::{Digest, Sha256};
 
 use super::{
     deadlines,
     matter::{JOINED, Matter},
-    request::PlatformRequest,
+    request::{DERIVED, FIRST, MANUAL, PlatformRequest, STATED},
     state_sync,
     unit_of_work::UnitOfWork,
-    unlink,
 };
-use db::Error;
-use errors::Fault;
 use model::{clock, event::unlike_numbers};
 
 pub use manual::{move_request, separate};
 
-pub(super) const FIRST: &str = "first";
-pub(super) const STATED: &str = "stated";
-pub(super) const DERIVED: &str = "derived";
-pub(super) const MANUAL: &str = "hand";
 /// Maximum number of times that one request is forwarded to the same platform. It can be more than once if it went to the
 /// wrong community.
 const MAX_HAND_OVERS: usize = 3;
@@ -283,6 +277,3 @@ pub(super) fn id_of(object: &str, salt: &str) -> String {
     format!("sm_{}", unlike_numbers(&digest[..12]))
 }
 
-pub(super) fn busy() -> Fault {
-    Error::Conflict("the service request keeps being changed concurrently".to_owned()).fault()
-}

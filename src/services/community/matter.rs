@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use time::Date;
 
-use super::{deadlines, items, state_sync};
+use super::{deadlines, items};
 use model::clock;
 
 /// The state of a matter that was merged into another. No platform uses this state.
@@ -82,7 +82,7 @@ pub struct Matter {
 impl Matter {
     /// Creates a matter in the state `SUBMITTED` for a service item.
     pub fn new(id: String, number: &str, item: &str, (division, person): (&str, &str), at: i64) -> Self {
-        let known = items::item(item).filter(|_| state_sync::becomes_case(item));
+        let known = items::item(item).filter(|_| items::becomes_case(item));
         Self {
             id,
             number: number.to_owned(),

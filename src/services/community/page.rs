@@ -2,9 +2,6 @@
 
 use db::Error;
 
-/// Rows per page.
-pub(super) const PAGE: i64 = 200;
-
 /// Processes a page as a batch, falling back to one row at a time. Returns the number of rows that succeeded, or the error if
 /// none did.
 pub(super) async fn process_page<'a, T, F>(page: &'a [T], work: impl Fn(&'a [T]) -> F) -> Result<usize, Error>

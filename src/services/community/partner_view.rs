@@ -7,8 +7,8 @@ use super::{
     list::summary_json,
     matter::Matter,
     outbox, partners,
-    request::{self, PlatformRequest},
-    unit_of_work::find,
+    repository::{matters::find, requests},
+    request::PlatformRequest,
 };
 use db::Error;
 use errors::Fault;
@@ -27,7 +27,7 @@ pub async fn find_platform_request(
     let is_own = |one: &PlatformRequest| {
         partners::platform(&services.agreements, &one.system, &one.request_no).is_some_and(|found| found.slug == partner)
     };
-    let found = request::numbered(&services.store, "", number).await.map_err(failed)?.into_iter().find(is_own);
+    let found = requests::numbered(&services.store, "", number).await.map_err(failed)?.into_iter().find(is_own);
     let request = found.ok_or_else(|| Fault::new(NO_REQUEST, "no request has this number"))?;
     let matter = find(&services.store, &[&request.matter]).await.map_err(failed)?.into_iter().next();
     if matter.as_ref().is_some_and(|matter| !is_covered_by_agreement(services, partner, matter)) {

@@ -18,27 +18,19 @@ use super::{
     CommunityServices, SYSTEM,
     outbox::{NotificationPayload, event},
     partners,
+    repository::matters::{self, DuePage, Notification, PublishResult},
 };
 use bus::{
     Bus, Confirm, Message,
     send::{self, Ordered, Rounds},
 };
-use db::{Arg, Error, Pages, Row};
+use db::Error;
 use ledger::{
     Entry, Kind,
     chain::Chain,
     internal_events::{self, InternalEvent},
 };
 use model::{agreements::Outgoing, clock};
-
-/// Maximum notifications per partner in one pass.
-const PAGE: u16 = 100;
-/// Selects the oldest notifications of each partner, so that one blocked queue does not delay other partners.
-const DUE: &str = "SELECT id, partner, body, matter, at FROM (SELECT id, partner, body, matter, at, ROW_NUMBER() OVER (PARTITION BY partner ORDER BY at, id) AS place \
-     FROM service_telling WHERE state = 'due') AS due WHERE place <= $1 ORDER BY at, id";
-/// Selects the next page of one partner's notifications.
-const NEXT_PAGE: &str = "SELECT id, partner, body, matter, at FROM service_telling WHERE state = 'due' AND partner = $1 \
-     AND at >= $2 AND (at > $2 OR id > $3) ORDER BY at, id LIMIT $4";
 
 /// An outbox notification prepared for publishing.
 struct PendingNotification {
@@ -54,16 +46,13 @@ struct PendingNotification {
 
 /// Publishes the oldest due notifications and records the results. Returns how many were handled.
 pub(super) async fn publish_due(bus: &dyn Bus, services: &CommunityServices) -> Result<usize, Error> {
-    let mut pages: BTreeMap<String, Vec<Row>> = BTreeMap::new();
-    for row in services.store.read(DUE, &[i64::from(PAGE).into()]).await? {
-        pages.entry(row.text(1)).or_default().push(row);
-    }
+    let pages = matters::due_notifications(&services.store).await?;
     if pages.is_empty() {
         return Ok(0);
     }
     let mut due: Vec<PendingNotification> = Vec::new();
-    for (partner, rows) in pages {
-        due.extend(decrypt_page(services, &partner, rows).await?);
+    for page in pages {
+        due.extend(decrypt_page(services, page).await?);
     }
     if due.is_empty() {
         return Err(db::sealed::decryption_error());
@@ -96,16 +85,15 @@ fn deliveries(bus: &dyn Bus, due: &[PendingNotification]) -> Vec<Ordered> {
 
 /// Decrypts one page of a partner's notifications, oldest first. A notification that cannot be decrypted is skipped, together
 /// with later notifications about the same matter.
-async fn decrypt_page(services: &CommunityServices, partner: &str, rows: Vec<Row>) -> Result<Vec<PendingNotification>, Error> {
-    let (args, mut blocked) = ([Arg::from(partner)], BTreeSet::<String>::new());
-    let pages = Pages::new(&services.store, NEXT_PAGE, &args, vec![(4, Arg::Int(i64::MIN)), (0, "".into())], i64::from(PAGE));
-    let open = |row: Row| {
-        if blocked.contains(row.str(3)) {
+async fn decrypt_page(services: &CommunityServices, page: DuePage) -> Result<Vec<PendingNotification>, Error> {
+    let mut blocked = BTreeSet::<String>::new();
+    let decrypt = |Notification { id, matter, partner, encrypted_body }| {
+        if blocked.contains(&matter) {
             return Err(db::sealed::decryption_error());
         }
-        prepare_notification(services, row.text(0), partner, row.str(2)).inspect_err(|_| blocked.extend([row.text(3)]))
+        prepare_notification(services, id, &partner, &encrypted_body).inspect_err(|_| blocked.extend([matter]))
     };
-    Ok(pages.beginning_with(rows).open(open).await?.0)
+    page.convert(&services.store, decrypt).await
 }
 
 fn prepare_notification(
@@ -135,28 +123,24 @@ fn prepare_notification(
 /// next pass voids them.
 pub(super) async fn release_held(services: &CommunityServices) -> Result<(), Error> {
     let lapsed: BTreeSet<&str> = partners::lapsed(&services.agreements, clock::today()).collect();
-    let held = services.store.read("SELECT DISTINCT partner FROM service_telling WHERE state = 'held'", &[]).await?;
-    for partner in held.iter().map(|row| row.str(0)).filter(|partner| !lapsed.contains(partner)) {
-        let sql = "UPDATE service_telling SET state = 'due' WHERE state = 'held' AND partner = $1";
-        services.store.write(sql, &[partner.into()]).await?;
+    let held = matters::partners_with_held(&services.store).await?;
+    for partner in held.iter().filter(|partner| !lapsed.contains(partner.as_str())) {
+        matters::release_held(&services.store, partner).await?;
     }
     Ok(())
 }
-
-const SENT: &str = "UPDATE service_telling SET state = value ->> 1, body = CASE value ->> 1 WHEN 'held' THEN body ELSE '' END \
-     FROM {rows} WHERE service_telling.id = value ->> 0 AND COALESCE(state = 'due', FALSE)";
 
 /// Updates the notifications' states, the reconciliation counts and the ledger in one transaction.
 async fn record_results(services: &CommunityServices, due: &[PendingNotification]) -> Result<(), Error> {
     let mut chain = Chain::open(&services.store, SYSTEM, Arc::clone(&services.keys.ledger)).await?;
     let mut tx = services.store.begin().await?;
     let state = |one: &PendingNotification| match one.copy {
-        Some(_) => "sent",
-        None if one.is_held => "held",
-        None => "void",
+        Some(_) => PublishResult::Sent,
+        None if one.is_held => PublishResult::Held,
+        None => PublishResult::Void,
     };
-    let states = Arg::rows(due.iter().map(|one| (&one.id, state(one))));
-    if tx.execute(SENT, &[states]).await? != due.len() as u64 {
+    let results: Vec<_> = due.iter().map(|one| (one.id.as_str(), state(one))).collect();
+    if !matters::record_published(&mut tx, &results).await? {
         return Err(Error::Conflict("another process has already published the notification".to_owned()));
     }
     // Deduplicate by occurrence, as reconciliation does.

@@ -1,12 +1,13 @@
-//! Loads stored platform requests: changed requests, the requests of a matter, and requests by number.
+//! A citizen's request as one platform reports it, its status log, and the ways in which it can be linked to a matter.
 
-use serde_json::{Value, json};
-
-use db::{Arg, Error, Row, Store};
-use model::clock;
-
-/// Requests processed per page.
-const PAGE: i64 = 200;
+/// The request opened its matter.
+pub(super) const FIRST: &str = "first";
+/// One request names the other as its origin.
+pub(super) const STATED: &str = "stated";
+/// The hub matched the applicant and the service item.
+pub(super) const DERIVED: &str = "derived";
+/// An officer made the link.
+pub(super) const MANUAL: &str = "hand";
 
 /// A citizen's request as one platform reports it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -38,40 +39,12 @@ pub(super) struct PlatformRequest {
     pub decided_at: i64,
 }
 
-/// Selects a request with its person key resolved through redirects. The stored key stays that of the event, because a merge
-/// may be undone.
-const COLUMNS: &str = "SELECT r.object_id, r.system, r.request_no, r.origin_no, \
-     COALESCE((SELECT d.new_key FROM person_redirect d WHERE d.old_key = r.person), r.person), r.item, r.division, r.status, r.score, \
-     r.first_at, r.said_at, r.accepted_at, r.completed_at, r.event_id, r.record, r.matter, r.link, r.news, r.words";
-
 impl PlatformRequest {
-    fn of(row: &Row) -> Self {
-        let request = Self {
-            object_id: row.text(0),
-            system: row.text(1),
-            request_no: row.text(2),
-            origin_no: row.text(3),
-            person: row.text(4),
-            item: row.text(5),
-            division: row.text(6),
-            status: row.text(7),
-            score: row.int(8),
-            first_at: row.int(9),
-            reported_at: row.int(10),
-            accepted_at: row.int(11),
-            completed_at: row.int(12),
-            event_id: row.text(13),
-            record: row.text(14),
-            matter: row.text(15),
-            link: row.text(16),
-            changed: row.int(17),
-            status_log: row.text(18),
-            is_superseded: false,
-            decided_at: 0,
-        };
-        let earlier = request.earlier();
-        let decided_at = earlier.iter().chain([&request]).rev().map_while(Self::answer).min().unwrap_or(0);
-        Self { decided_at, ..request }
+    /// Derives [`Self::decided_at`] from the stored versions.
+    pub fn with_decision_time(self) -> Self {
+        let earlier = self.earlier();
+        let decided_at = earlier.iter().chain([&self]).rev().map_while(Self::answer).min().unwrap_or(0);
+        Self { decided_at, ..self }
     }
 
     /// Returns the time of the decision, if this version reports one.
@@ -117,53 +90,6 @@ impl PlatformRequest {
             })
         };
         self.earlier_status_log().split_terminator(", ").filter_map(version).collect()
-    }
-}
-
-/// Returns the IDs of one page of requests with unprocessed changes, oldest change first.
-pub(super) async fn changed_ids(store: &Store) -> Result<Vec<String>, Error> {
-    let sql = "SELECT object_id FROM service_request WHERE news = 1 ORDER BY noted_at, object_id LIMIT $1";
-    Ok(store.read(sql, &[PAGE.into()]).await?.iter().map(|row| row.text(0)).collect())
-}
-
-/// Loads these requests, except those that another process has handled since.
-pub(super) async fn load_changed(store: &Store, ids: &[String]) -> Result<Vec<PlatformRequest>, Error> {
-    let sql = format!(
-        "{COLUMNS} FROM {{rows}} CROSS JOIN service_request r WHERE r.object_id = value ->> 0 ORDER BY r.noted_at, r.object_id"
-    );
-    Ok(store.read(&sql, &[Arg::rows(ids)]).await?.iter().map(PlatformRequest::of).filter(|one| one.changed == 1).collect())
-}
-
-/// Moves a request to the back of the processing queue.
-pub(super) async fn move_to_back(store: &Store, id: &str) -> Result<(), Error> {
-    store
-        .write("UPDATE service_request SET noted_at = $2 WHERE object_id = $1", &[id.into(), clock::millis().into()])
-        .await
-        .map(drop)
-}
-
-/// Loads the requests of these matters.
-pub(super) async fn of_matters(store: &Store, ids: &[&str]) -> Result<Vec<PlatformRequest>, Error> {
-    let sql =
-        format!("{COLUMNS} FROM {{rows}} JOIN service_request r ON r.matter = value ->> 0 ORDER BY r.first_at, r.object_id");
-    let rows: Value = ids.iter().map(|id| json!([id])).collect();
-    Ok(store.read(&sql, &[(&rows).into()]).await?.iter().map(PlatformRequest::of).collect())
-}
-
-/// Loads the requests with this number, from any system if `system` is empty. There are several only if platforms use the
-/// same numbers.
-pub(super) async fn numbered(store: &Store, system: &str, number: &str) -> Result<Vec<PlatformRequest>, Error> {
-    let sql =
-        format!("{COLUMNS} FROM service_request r WHERE r.request_no = $2 AND ($1 = '' OR r.system = $1) ORDER BY r.object_id");
-    Ok(store.read(&sql, &[system.into(), number.into()]).await?.iter().map(PlatformRequest::of).collect())
-}
-
-/// Loads the requests that match an officer's input: a number or `SYSTEM/NUMBER`.
-pub(super) async fn named(store: &Store, name: &str) -> Result<Vec<PlatformRequest>, Error> {
-    let found = numbered(store, "", name).await?;
-    match name.split_once('/') {
-        Some((system, number)) if found.is_empty() => numbered(store, system, number).await,
-        _ => Ok(found),
     }
 }
 

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{
-    deadlines, items,
+    deadlines,
     matter::Matter,
     request::{self, PlatformRequest},
 };
@@ -201,12 +201,6 @@ pub(super) fn map_case_status(dataset: &str, status: &str) -> Option<(&'static s
     });
     let found = ALL.get(&(dataset.to_owned(), status.to_owned()));
     found.map(|(state, reason)| (state.as_str(), reason.as_str()))
-}
-
-/// Returns whether requests for this service item start a case. Only applications do. The other items concern an existing
-/// case.
-pub(super) fn becomes_case(item: &str) -> bool {
-    items::item(item).is_some_and(|item| !item.hub_system.is_empty()) && !matches!(item, "01002" | "01003" | "01004")
 }
 
 /// Applies a case's statuses to its matter. They are more reliable than the platform's, so they apply from the start.

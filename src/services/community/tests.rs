@@ -13,6 +13,7 @@ use super::{
     deadlines, items, link,
     matter::{MAX_HISTORY_STEPS, Matter},
     partners, projection,
+    repository::requests,
     request::{self, PlatformRequest},
     state_sync,
     unit_of_work::UnitOfWork,
@@ -355,7 +356,7 @@ async fn a_change_handled_by_another_process_is_not_applied_twice() {
         let mut tx = services.store.begin().await.unwrap();
         projection::store_events(&mut tx, &services.keys, [&event].into_iter()).await.unwrap();
         tx.commit().await.unwrap();
-        request::load_changed(&services.store, &[event.object_id()]).await.unwrap()
+        requests::load_changed(&services.store, &[event.object_id()]).await.unwrap()
     };
     let process = async |read: &[PlatformRequest]| {
         let mut work = UnitOfWork::load_for_requests(&services, read.to_vec()).await.unwrap();
@@ -376,7 +377,7 @@ async fn a_change_handled_by_another_process_is_not_applied_twice() {
         if number != "SL1" {
             process(&submit("assist-hall", number).await).await.unwrap();
         }
-        ids.push(request::numbered(&services.store, "", number).await.unwrap().remove(0).matter);
+        ids.push(requests::numbered(&services.store, "", number).await.unwrap().remove(0).matter);
     }
     let (one, other) = tokio::join!(
         Box::pin(link::move_request(&services, "SL1", &ids[1], "li", "asked twice")),

@@ -1,32 +1,24 @@
 //! [`UnitOfWork`]: a unit of work. It changes matters and their requests in memory, then saves them with all side effects in one
 //! transaction.
 
+mod notifications;
 mod save;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use super::{
     CommunityServices,
-    link::MANUAL,
     matter::{JOINED, Matter},
     partners,
     placeholder_applicants::PlaceholderApplicants,
-    request::{self, PlatformRequest},
+    repository::{
+        matters::{self, find},
+        requests,
+    },
+    request::{MANUAL, PlatformRequest},
 };
-use db::{Arg, Error, Row, Store};
+use db::Error;
 use model::clock;
-
-/// Selects the matters that a request may belong to:
-/// - Its current matter.
-/// - Matters of the same person and item that are open or ended after the request was made.
-/// - Matters of requests that name it as their origin, or that it names.
-const CANDIDATE_MATTERS: &str = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 0 \
-     UNION SELECT m.body FROM {rows} JOIN service_matter m ON m.person = value ->> 1 AND m.item = value ->> 2 \
-     AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 3 AS BIGINT)) AND value ->> 1 <> '' \
-     UNION SELECT m.body FROM {rows} JOIN service_request r ON r.request_no = value ->> 4 AND r.request_no <> '' \
-     JOIN service_matter m ON m.id = r.matter \
-     UNION SELECT m.body FROM {rows} JOIN service_request r ON r.origin_no = value ->> 5 AND r.origin_no <> '' \
-     JOIN service_matter m ON m.id = r.matter";
 
 pub(super) struct UnitOfWork<'a> {
     pub services: &'a CommunityServices,
@@ -49,17 +41,6 @@ pub(super) struct UnitOfWork<'a> {
     pub decided: Option<(&'static str, String)>,
 }
 
-pub(super) fn matter(row: &Row) -> Option<Matter> {
-    serde_json::from_str(row.str(0)).ok()
-}
-
-/// Loads matters by ID, skipping unknown IDs.
-pub(super) async fn find(store: &Store, ids: &[&str]) -> Result<Vec<Matter>, Error> {
-    let rows = Arg::rows(ids);
-    let sql = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 0";
-    Ok(store.read(sql, &[rows]).await?.iter().filter_map(matter).collect())
-}
-
 impl<'a> UnitOfWork<'a> {
     /// Loads these matters with their requests.
     pub async fn of(services: &'a CommunityServices, ids: &[&str]) -> Result<Self, Error> {
@@ -69,18 +50,18 @@ impl<'a> UnitOfWork<'a> {
     /// Loads every matter that these changed requests may belong to.
     pub async fn load_for_requests(services: &'a CommunityServices, requests: Vec<PlatformRequest>) -> Result<Self, Error> {
         let placeholders = PlaceholderApplicants::among(&services.store, &requests).await?;
-        let rows = Arg::rows(requests.iter().map(|one| {
-            let person = if placeholders.has(&one.person, &one.item) { "" } else { &one.person };
-            (&one.matter, person, &one.item, one.first_at, &one.origin_no, &one.request_no)
-        }));
-        let matters = services.store.read(CANDIDATE_MATTERS, &[rows]).await?.iter().filter_map(matter).collect();
+        let applicants: Vec<_> = requests
+            .iter()
+            .map(|one| (one, if placeholders.has(&one.person, &one.item) { "" } else { one.person.as_str() }))
+            .collect();
+        let matters = matters::candidates(&services.store, &applicants).await?;
         Ok(Self { placeholders, ..Self::with(services, matters, requests).await? })
     }
 
     async fn with(services: &'a CommunityServices, matters: Vec<Matter>, changed: Vec<PlatformRequest>) -> Result<Self, Error> {
         let ids: Vec<&str> = matters.iter().map(|matter| matter.id.as_str()).collect();
         let mut requests: BTreeMap<String, PlatformRequest> =
-            request::of_matters(&services.store, &ids).await?.into_iter().map(|one| (one.object_id.clone(), one)).collect();
+            requests::of_matters(&services.store, &ids).await?.into_iter().map(|one| (one.object_id.clone(), one)).collect();
         let processing = changed.iter().map(|one| (one.object_id.clone(), one.matter.clone())).collect();
         requests.extend(changed.into_iter().map(|one| (one.object_id.clone(), one)));
         let matters: BTreeMap<String, Matter> = matters.into_iter().map(|one| (one.id.clone(), one)).collect();

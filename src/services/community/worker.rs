@@ -6,20 +6,27 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::{Value, json};
+use futures_util::future::BoxFuture;
 use time::Date;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     CommunityServices, SYSTEM, deadlines,
     link::{link_versions, sync_withdrawals},
-    matter::{BY_PLATFORM, Matter},
-    page, partners, persons, publish, request, state_sync,
-    unit_of_work::{UnitOfWork, matter},
+    matter::Matter,
+    page, partners, persons, publish,
+    repository::{
+        Scan, matters,
+        requests::{self, ChangedCase},
+    },
+    state_sync,
+    unit_of_work::UnitOfWork,
 };
 use bus::Bus;
-use db::{Arg, Error, Pages, Row, Store};
+use db::{Error, Store};
 use model::clock;
+
+pub use super::repository::matters::pending;
 
 const PAUSE: Duration = Duration::from_secs(1);
 /// Interval between deadline checks. Deadlines are measured in days.
@@ -30,7 +37,11 @@ const PERSON_CHANGE_OVERLAP_MS: i64 = 600_000;
 const STARTUP_LOOKBACK_MS: i64 = 7 * clock::DAY_MS;
 
 /// Runs the community services task until cancelled.
-pub async fn run(bus: Arc<dyn Bus>, services: CommunityServices, cancel: CancellationToken) {
+pub fn run(bus: Arc<dyn Bus>, services: CommunityServices, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(run_until_cancelled(bus, services, cancel))
+}
+
+async fn run_until_cancelled(bus: Arc<dyn Bus>, services: CommunityServices, cancel: CancellationToken) {
     let (mut next_tick, mut has_changes, mut dispatched_on) = (Instant::now(), false, None);
     let failed = |error: Error| {
         tracing::warn!(code = %error.fault().code, "community services pass failed, retrying");
@@ -77,19 +88,9 @@ pub async fn run(bus: Arc<dyn Bus>, services: CommunityServices, cancel: Cancell
 /// Returns when the task last sent a notification, or now if it never has. That is the last time it is known to have run,
 /// which may be weeks ago.
 pub(super) async fn last_ran(store: &Store) -> Result<i64, Error> {
-    let sent = store.read("SELECT at FROM service_telling WHERE state = 'sent' ORDER BY at DESC LIMIT 1", &[]).await?;
+    let sent = matters::last_sent_at(store).await?;
     let now = clock::millis();
-    Ok(sent.first().map_or(now, |row| row.int(0).min(now)))
-}
-
-/// Returns whether there are unprocessed requests or cases, or unsent notifications.
-///
-/// # Errors
-/// The database failed.
-pub async fn pending(store: &Store) -> Result<bool, Error> {
-    let sql = "SELECT 1 WHERE EXISTS (SELECT 1 FROM service_request WHERE news = 1) OR EXISTS (SELECT 1 FROM service_case WHERE news = 1) \
-               OR EXISTS (SELECT 1 FROM service_telling WHERE state = 'due')";
-    Ok(!store.read(sql, &[]).await?.is_empty())
+    Ok(sent.map_or(now, |at| at.min(now)))
 }
 
 /// Runs one pass over changed requests, changed cases and pending notifications. Returns the number processed.
@@ -106,32 +107,24 @@ pub async fn step(bus: &dyn Bus, services: &CommunityServices) -> Result<usize, 
 }
 
 pub(super) async fn process_requests(services: &CommunityServices) -> Result<usize, Error> {
-    page::process_page(&request::changed_ids(&services.store).await?, |ids| link_requests(services, ids)).await
+    page::process_page(&requests::changed_ids(&services.store).await?, |ids| link_requests(services, ids)).await
 }
 
 async fn link_requests(services: &CommunityServices, ids: &[String]) -> Result<(), Error> {
-    let changed = request::load_changed(&services.store, ids).await?;
+    let changed = requests::load_changed(&services.store, ids).await?;
     let changed_ids: Vec<String> = changed.iter().map(|one| one.object_id.clone()).collect();
     let mut work = UnitOfWork::load_for_requests(services, changed).await?;
     link_versions(&mut work, &changed_ids);
     let saved = work.save().await;
     if let (Err(_), [id]) = (&saved, ids) {
-        request::move_to_back(&services.store, id).await?;
+        requests::move_to_back(&services.store, id).await?;
     }
     saved
 }
 
-/// Selects changed cases. The last column says whether the matter still has a case.
-const CASES: &str = "SELECT object_id, matter, system, dataset, case_no, status, said_at, sequence, words, \
-     (SELECT COUNT(*) FROM (SELECT 1 FROM service_case o WHERE o.matter = c.matter AND o.status <> 'GONE' LIMIT 1) one) \
-     FROM service_case c \
-     WHERE news = 1 AND (said_at, object_id, matter) > ($1, $2, $3) ORDER BY said_at, object_id, matter LIMIT $4";
-const MARK_CASES_PROCESSED: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
-     AND sequence = CAST(value ->> 2 AS BIGINT) AND status = value ->> 3";
-
 pub(super) async fn process_cases(services: &CommunityServices) -> Result<usize, Error> {
-    let after = vec![(6, Arg::Int(i64::MIN)), (0, "".into()), (1, "".into())];
-    let mut pages = Pages::new(&services.store, CASES, &[], after, page::PAGE);
+    let scan = requests::changed_cases();
+    let mut pages = scan.pages(&services.store);
     while let Some(rows) = pages.read().await? {
         let result = page::process_page(&rows, |rows| follow_cases(services, rows)).await;
         pages.record_result(result)?;
@@ -139,54 +132,20 @@ pub(super) async fn process_cases(services: &CommunityServices) -> Result<usize,
     pages.end()
 }
 
-async fn follow_cases(services: &CommunityServices, rows: &[Row]) -> Result<(), Error> {
-    let ids: Vec<String> = rows.iter().map(|row| row.text(1)).collect();
-    let mut work = UnitOfWork::of(services, &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
-    for row in rows {
-        let case = case(row);
-        let Some(matter) = work.matters.get_mut(&row.text(1)) else { continue };
-        state_sync::apply_case(&services.keys, matter, &case);
-        if row.int(9) == 0 && matter.is_open() {
-            state_sync::detach_last_case(matter, &case);
-            sync_withdrawals(&mut work, row.str(1));
+async fn follow_cases(services: &CommunityServices, cases: &[ChangedCase]) -> Result<(), Error> {
+    let mut work = UnitOfWork::of(services, &cases.iter().map(|one| one.matter.as_str()).collect::<Vec<_>>()).await?;
+    for changed in cases {
+        let Some(matter) = work.matters.get_mut(&changed.matter) else { continue };
+        state_sync::apply_case(&services.keys, matter, &changed.case);
+        if !changed.matter_has_case && matter.is_open() {
+            state_sync::detach_last_case(matter, &changed.case);
+            sync_withdrawals(&mut work, &changed.matter);
         }
     }
     work.save().await?;
-    let seen: Value = rows.iter().map(|row| json!([row.text(0), row.text(1), row.int(7), row.text(5)])).collect();
     // After a crash before this write, the same states are replayed without effect.
-    services.store.write(MARK_CASES_PROCESSED, &[(&seen).into()]).await.map(drop)
+    requests::mark_cases_processed(&services.store, cases).await
 }
-
-fn case(row: &Row) -> state_sync::Case {
-    state_sync::Case {
-        system: row.text(2),
-        dataset: row.text(3),
-        case_no: row.text(4),
-        status: row.text(5),
-        reported_at: row.int(6),
-        status_log: row.text(8),
-    }
-}
-
-// Each of these queries has a partial index with the same conditions.
-const OVERDUE: &str = "SELECT body, due_on, id FROM service_matter WHERE ended_at = 0 AND escalated_at = 0 AND due_on <> '' \
-     AND state <> 'SUSPENDED' AND due_on < $1 AND (due_on, id) > ($2, $3) ORDER BY due_on, id LIMIT $4";
-/// Selects dispatched matters without a partner that a partner now serves. Each input row is a department and a division
-/// prefix that ends at a level boundary.
-const UNREACHED: &str = "SELECT id, opened_at FROM service_matter m WHERE state = 'DISPATCHED' AND partner = '' AND EXISTS \
-     (SELECT 1 FROM (VALUES (2), (4), (6), (9), (12)) AS digits \
-     WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) \
-     AND (opened_at, id) > ($2, $3) ORDER BY opened_at, id LIMIT $4";
-/// Like `UNREACHED`, for matters that only their platform reports as in progress.
-///
-/// They have no index of their own, so `|| ''` makes the planner scan in-progress matters instead of all that ever lacked a
-/// partner. Matters with a case are excluded, because in databases of the released version the platform stayed their worker
-/// if it reported progress first.
-const UNDER_WAY: &str = "SELECT id, opened_at FROM service_matter m WHERE state IN ('PROCESSING', 'SUSPENDED') AND ended_at = 0 \
-     AND partner || '' = '' AND body LIKE $2 AND EXISTS (SELECT 1 FROM (VALUES (2), (4), (6), (9), (12)) AS digits \
-     WHERE m.dept || '/' || substr(m.division, 1, digits.column1) IN (SELECT value ->> 0 FROM {rows})) \
-     AND NOT EXISTS (SELECT 1 FROM service_case c WHERE c.matter = m.id AND c.status <> 'GONE') \
-     AND (opened_at, id) > ($3, $4) ORDER BY opened_at, id LIMIT $5";
 
 /// Applies deadlines as of `now`, and returns the number of changed matters:
 /// - Escalates overdue matters to the subdistrict.
@@ -197,11 +156,9 @@ const UNDER_WAY: &str = "SELECT id, opened_at FROM service_matter m WHERE state 
 /// The database failed.
 pub async fn apply_deadlines(services: &CommunityServices, now: i64) -> Result<usize, Error> {
     let today = clock::iso_date(deadlines::day(now));
-    let overdue = update_matching(services, OVERDUE, ["".into(), today.as_str().into()], |matter| matter.escalate(now)).await;
-    let sql = "SELECT body, ended_at, id FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 \
-               AND (ended_at, id) > ($2, $3) ORDER BY ended_at, id LIMIT $4";
+    let overdue = update_matching(services, matters::overdue(&today), |matter| matter.escalate(now)).await;
     let since = now - deadlines::EVALUATION_DAYS * clock::DAY_MS;
-    let unscored = update_matching(services, sql, [Arg::Int(i64::MIN), since.into()], |matter| {
+    let unscored = update_matching(services, matters::unevaluated(since), |matter| {
         // Keep an existing score, which survives an overturned rejection.
         if matter.score == 0 {
             (matter.score, matter.auto) = (5, 1);
@@ -209,17 +166,17 @@ pub async fn apply_deadlines(services: &CommunityServices, now: i64) -> Result<u
         matter.enter("evaluate", "EVALUATED", SYSTEM, now, String::new());
     })
     .await;
-    page::combine_results([overdue, unscored, dispatch_unassigned(services, UNREACHED, &[]).await])
+    let unassigned = matters::dispatched_without_partner(&served_today(services));
+    page::combine_results([overdue, unscored, dispatch_unassigned(services, unassigned).await])
 }
 
-/// Applies `change` to each matter that `sql` selects between two times. The query must return body, time and ID.
+/// Applies `change` to each matter that the scan selects.
 async fn update_matching(
     services: &CommunityServices,
-    sql: &str,
-    [from, to]: [Arg; 2],
+    scan: Scan<Option<Matter>>,
     change: impl Fn(&mut Matter),
 ) -> Result<usize, Error> {
-    let mut pages = Pages::new(&services.store, sql, std::slice::from_ref(&to), vec![(1, from), (2, "".into())], page::PAGE);
+    let mut pages = scan.pages(&services.store);
     while let Some(rows) = pages.read().await? {
         let result = page::process_page(&rows, |rows| change_all(services, rows, &change)).await;
         pages.record_result(result)?;
@@ -227,12 +184,12 @@ async fn update_matching(
     pages.end()
 }
 
-async fn change_all(services: &CommunityServices, rows: &[Row], change: &impl Fn(&mut Matter)) -> Result<(), Error> {
-    let found: Option<Vec<Matter>> = rows.iter().map(matter).collect();
+async fn change_all(services: &CommunityServices, page: &[Option<Matter>], change: &impl Fn(&mut Matter)) -> Result<(), Error> {
+    let found: Option<Vec<&Matter>> = page.iter().map(Option::as_ref).collect();
     let found = found.ok_or_else(damaged)?;
     let mut work = UnitOfWork::of(services, &found.iter().map(|one| one.id.as_str()).collect::<Vec<_>>()).await?;
     // Leave a matter that has changed since the query for the next pass.
-    for one in found.iter().filter(|one| work.matters.get(&one.id) == Some(*one)).collect::<Vec<_>>() {
+    for one in found.into_iter().filter(|one| work.matters.get(&one.id) == Some(*one)).collect::<Vec<_>>() {
         if let Some(matter) = work.matters.get_mut(&one.id) {
             change(matter);
         }
@@ -249,22 +206,21 @@ pub(super) async fn dispatch_in_progress(services: &CommunityServices, dispatche
     if *dispatched_on == today {
         return Ok(0);
     }
-    let dispatched = dispatch_unassigned(services, UNDER_WAY, &[BY_PLATFORM.into()]).await?;
+    let dispatched = dispatch_unassigned(services, matters::in_progress_without_partner(&served_today(services))).await?;
     if dispatched == 0 {
         *dispatched_on = today;
     }
     Ok(dispatched)
 }
 
+/// Returns `department/division prefix` for everything that a partner serves today.
+fn served_today(services: &CommunityServices) -> Vec<String> {
+    partners::department_coverage(&services.agreements, clock::today()).map(|(_, no, prefix)| format!("{no}/{prefix}")).collect()
+}
+
 /// Dispatches matters whose department had no partner file at first and has one now.
-async fn dispatch_unassigned(services: &CommunityServices, sql: &str, extra_args: &[Arg]) -> Result<usize, Error> {
-    let served = Arg::rows(
-        partners::department_coverage(&services.agreements, clock::today()).map(|(_, no, prefix)| format!("{no}/{prefix}")),
-    );
-    let mut args = vec![served];
-    args.extend_from_slice(extra_args);
-    let after = vec![(1, Arg::Int(i64::MIN)), (0, "".into())];
-    let mut pages = Pages::new(&services.store, sql, &args, after, page::PAGE);
+async fn dispatch_unassigned(services: &CommunityServices, scan: Scan<String>) -> Result<usize, Error> {
+    let mut pages = scan.pages(&services.store);
     while let Some(rows) = pages.read().await? {
         let result = page::process_page(&rows, |rows| dispatch(services, rows)).await;
         pages.record_result(result)?;
@@ -272,32 +228,12 @@ async fn dispatch_unassigned(services: &CommunityServices, sql: &str, extra_args
     pages.end()
 }
 
-async fn dispatch(services: &CommunityServices, rows: &[Row]) -> Result<(), Error> {
-    let work = UnitOfWork::of(services, &rows.iter().map(|row| row.str(0)).collect::<Vec<_>>()).await?;
+async fn dispatch(services: &CommunityServices, ids: &[String]) -> Result<(), Error> {
+    let work = UnitOfWork::of(services, &ids.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     // Fail on an unreadable matter. Counting it as done would cause a busy loop.
-    if work.matters.len() < rows.len() { Err(damaged()) } else { work.save().await }
+    if work.matters.len() < ids.len() { Err(damaged()) } else { work.save().await }
 }
 
 fn damaged() -> Error {
     Error::Failed("a stored service request cannot be parsed".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Without the indexes, every page of 200 changes would scan all open matters.
-    #[tokio::test]
-    async fn deadline_queries_use_their_partial_indexes() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::scratch(folder.path()).await.unwrap();
-        for (sql, index) in [(OVERDUE, "service_matter_overdue"), (UNREACHED, "service_matter_unreached")] {
-            let plan = store
-                .read(&format!("EXPLAIN QUERY PLAN {sql}"), &["[]".into(), "".into(), "".into(), page::PAGE.into()])
-                .await
-                .unwrap();
-            let plan = plan.iter().map(|row| row.text(3)).collect::<Vec<_>>().join("\n");
-            assert!(plan.contains(index) && !plan.contains("TEMP B-TREE"), "{plan}");
-        }
-    }
 }

@@ -8,12 +8,13 @@ use super::{
     list::{self, Dispute},
     newer_version,
     open::validate_text,
+    repository,
     storage::{MAX_ATTEMPTS, entry, failed},
 };
 use db::Error;
 use errors::Fault;
 use ledger::Kind;
-use model::{agreements::Agreements, clock};
+use model::agreements::Agreements;
 
 /// The decision of the office that owns the disputed record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -93,16 +94,13 @@ fn answered() -> Fault {
 /// Rejects the dispute. Returns `None` if someone else answered it first.
 async fn reject(disputes: &DisputeStore, dispute: &Dispute, by: &str, reason: &str) -> Result<Option<AnswerOutcome>, Error> {
     let mut tx = disputes.store.begin().await?;
-    let sql = "UPDATE dispute SET state = 'answered', outcome = 'rejected', reason = $2, answered_at = $3, answered_by = $4 \
-               WHERE id = $1 AND state IN ('opened', 'sent') AND promised_at = $5";
     let sealed = disputes.seal(&json!({ "reason": reason }));
-    let args = [dispute.id.as_str().into(), sealed.into(), clock::millis().into(), by.into(), dispute.promised_at.into()];
-    if tx.execute(sql, &args).await? == 0 {
+    if !repository::mark_rejected(&mut tx, dispute, sealed, by).await? {
         return Ok(None);
     }
     let body = json!({ "dispute": dispute.id, "outcome": "rejected", "by": by });
     disputes.append_to_ledger(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
-    disputes.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-reject", "").await?;
+    disputes.audit(&mut tx, dispute.filed_under(&dispute.id), "dispute-reject", "").await?;
     tx.commit().await?;
     Ok(Some(AnswerOutcome::Answered))
 }
@@ -122,17 +120,14 @@ async fn uphold(
         }
         check => {
             let mut tx = disputes.store.begin().await?;
-            let sql = "UPDATE dispute SET promised_at = $2 WHERE id = $1 AND promised_at = 0 AND state IN ('opened', 'sent')";
-            let updated = tx.execute(sql, &[dispute.id.as_str().into(), clock::millis().into()]).await?;
-            if updated > 0 {
+            if repository::mark_upheld(&mut tx, &dispute.id).await? {
                 let body = json!({ "dispute": dispute.id, "outcome": "upheld", "by": by });
                 disputes.append_to_ledger(&mut tx, &[entry(Kind::Answered, dispute.about(), body)]).await?;
-                disputes.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "dispute-uphold", reason).await?;
+                disputes.audit(&mut tx, dispute.filed_under(&dispute.id), "dispute-uphold", reason).await?;
                 tx.commit().await?;
             } else {
                 // Either it was already upheld, which is a no-op, or it was answered concurrently.
-                let sql = "SELECT id FROM dispute WHERE id = $1 AND state IN ('opened', 'sent')";
-                if tx.read(sql, &[dispute.id.as_str().into()]).await?.is_empty() {
+                if !repository::is_unanswered(&mut tx, &dispute.id).await? {
                     return Ok(None);
                 }
             }
@@ -154,15 +149,13 @@ pub async fn waive(disputes: &DisputeStore, id: &str, receiver: &str, reason: &s
     validate_text(reason, "--reason")?;
     let dispute = list::find(&disputes.store, id).await?;
     let mut tx = disputes.store.begin().await.map_err(failed)?;
-    let sql = "UPDATE dispute_receiver SET state = 'waived', at = $3, reason = $4 \
-               WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'sent')";
     let sealed = disputes.seal(&json!({ "reason": reason }));
-    if tx.execute(sql, &[id.into(), receiver.into(), clock::millis().into(), sealed.into()]).await.map_err(failed)? == 0 {
+    if !repository::waive(&mut tx, id, receiver, sealed).await.map_err(failed)? {
         let fault = Fault::new(ANSWERED, "the dispute is not waiting for this receiver");
         return Err(fault.hint("`civilhub dispute show ID` lists the receivers"));
     }
     let body = json!({ "dispute": id, "decision": "waived", "subscription": receiver });
     disputes.append_to_ledger(&mut tx, &[entry(Kind::Decided, dispute.about(), body)]).await.map_err(failed)?;
-    disputes.audit(&mut tx, (&dispute.id, &dispute.system, &dispute.dataset), "waived", "").await.map_err(failed)?;
+    disputes.audit(&mut tx, dispute.filed_under(&dispute.id), "waived", "").await.map_err(failed)?;
     tx.commit().await.map_err(failed)
 }

@@ -188,9 +188,7 @@ pub(super) async fn compare_version(
     let deliveries: Vec<String> = version.to.iter().map(Recipient::delivery).collect();
     let copies = versions::copies(disputes, &deliveries).await?;
     let receipts = versions::receipts(&disputes.store, &deliveries).await?;
-    let sql = "SELECT subscription FROM dead WHERE event_id = $1 AND COALESCE(stage = 'deliver' AND state = 'discarded', FALSE)";
-    let discarded: Vec<String> =
-        disputes.store.read(sql, &[version.event_id.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
+    let discarded = crate::foreign::discarded_subscriptions(&disputes.store, &version.event_id).await?;
     let (mut same, mut pending) = (false, false);
     for to in &version.to {
         let Some(form) = form(agreements, to, field.pointer) else { continue };

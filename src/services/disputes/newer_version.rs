@@ -7,13 +7,13 @@ use serde_json::{Value, json};
 use super::{
     DisputeStore,
     compare::{self, Field, Verdict},
-    list::Dispute,
+    repository::{self, Correction, Dispute, Receiver},
     storage::entry,
     versions::{self, Recipient, Version},
 };
 use db::Error;
 use ledger::Kind;
-use model::{agreements::Agreements, clock};
+use model::agreements::Agreements;
 
 /// The newest version of a disputed record, with all earlier versions.
 pub(super) struct NewerVersion {
@@ -41,9 +41,7 @@ pub(super) async fn check_for_correction(
     agreements: &Agreements,
     dispute: &Dispute,
 ) -> Result<NewerVersionCheck, Error> {
-    let sql = "SELECT event_id FROM fence WHERE object_id = $1";
-    let rows = disputes.store.read(sql, &[dispute.object_id.as_str().into()]).await?;
-    let last = rows.first().map(|row| row.text(0)).unwrap_or_default();
+    let last = crate::foreign::latest_event_id(&disputes.store, &dispute.object_id).await?.unwrap_or_default();
     let mut versions = versions::with_withdrawals(&disputes.store, &dispute.object_id, None).await?;
     let Some(fix) = versions.pop().filter(|newest| newest.event_id != dispute.event_id) else {
         return Ok(NewerVersionCheck::Nothing(last));
@@ -51,7 +49,9 @@ pub(super) async fn check_for_correction(
     let field = Field { dispute: &dispute.id, pointer: &dispute.pointer };
     let verdict = match compare::compare_version(disputes, agreements, &field, &dispute.said, &fix).await? {
         // Copies expire after seven days, but the owner's deadline is longer.
-        Verdict::Unknown if was_unchanged(disputes, dispute, &fix).await? => Verdict::Unchanged,
+        Verdict::Unknown if repository::was_unchanged(&disputes.store, dispute, &fix.event_id, fix.sequence).await? => {
+            Verdict::Unchanged
+        }
         verdict => verdict,
     };
     let newer_version = |value: String| NewerVersion { fix, earlier: versions, value, last };
@@ -61,16 +61,6 @@ pub(super) async fn check_for_correction(
         Verdict::Unknown => NewerVersionCheck::Unknown(newer_version(String::new())),
         Verdict::Pending => NewerVersionCheck::Pending,
     })
-}
-
-/// Returns whether an earlier check found that the newest version, or a repeat of it, still has the disputed value.
-async fn was_unchanged(disputes: &DisputeStore, dispute: &Dispute, newest: &Version) -> Result<bool, Error> {
-    let sql = "SELECT id FROM dispute WHERE id = $1 AND checked = 'unchanged' AND (checked_event = $3 OR checked_event IN ( \
-               SELECT event_id FROM fence WHERE object_id = $2 AND sequence > $4 \
-               UNION ALL SELECT event_id FROM object_past WHERE object_id = $2 AND sequence > $4))";
-    let args =
-        [dispute.id.as_str().into(), dispute.object_id.as_str().into(), newest.event_id.as_str().into(), newest.sequence.into()];
-    Ok(!disputes.store.read(sql, &args).await?.is_empty())
 }
 
 /// Marks the dispute as answered by the newest version, and starts tracking each receiver of the wrong value. Returns false
@@ -84,35 +74,23 @@ pub(super) async fn mark_corrected(
     reason: &str,
 ) -> Result<bool, Error> {
     let wrong = receivers_of_wrong_value(disputes, agreements, dispute, &newer.earlier).await?;
-    let receivers: Vec<Value> = wrong.values().map(|(version, to)| receiver(version, to, newer)).collect();
+    let receivers: Vec<Receiver> = wrong.values().map(|(version, to)| receiver(version, to, newer)).collect();
     let mut tx = disputes.store.begin().await?;
-    let sql = "UPDATE dispute SET state = 'answered', outcome = 'corrected', fix_event = $2, fix_said = $3, fix_sequence = $4, answered_at = $5, \
-               answered_by = $6 WHERE id = $1 AND state IN ('opened', 'sent')";
-    let (id, now) = (dispute.id.as_str(), clock::millis());
-    let args = [
-        id.into(),
-        newer.fix.event_id.as_str().into(),
-        newer.value.as_str().into(),
-        newer.fix.sequence.into(),
-        now.into(),
-        by.into(),
-    ];
-    if tx.execute(sql, &args).await? == 0 {
+    let id = dispute.id.as_str();
+    let correction = Correction { event_id: &newer.fix.event_id, sequence: newer.fix.sequence, value: &newer.value, by };
+    if !repository::mark_corrected(&mut tx, id, correction, &receivers).await? {
         return Ok(false);
     }
-    let sql = "INSERT INTO dispute_receiver (dispute_id, subscription, agreement, purpose, wrong_event, wrong_delivery, kind, state, delivery_id, receipt, at) \
-               SELECT $2, value ->> 's', value ->> 'a', value ->> 'p', value ->> 'e', value ->> 'w', value ->> 'k', value ->> 't', value ->> 'd', '', $3 \
-               FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-    tx.execute(sql, &[Value::from(receivers.clone()).to_string().into(), id.into(), now.into()]).await?;
-    let to: Vec<Value> = receivers.iter().map(|one| json!([one["s"], one["k"]])).collect();
+    let to: Vec<Value> = receivers.iter().map(|one| json!([one.subscription, one.kind])).collect();
     let body =
         json!({ "dispute": id, "outcome": "corrected", "by": by, "fix": newer.fix.event_id, "value": newer.value, "to": to });
-    let (_, system, dataset) = dispute.about();
     let corrects = json!({ "dispute": id, "corrects": dispute.event_id, "was": dispute.said.plain, "value": newer.value });
-    let rows =
-        [entry(Kind::Answered, dispute.about(), body), entry(Kind::Corrected, (&newer.fix.event_id, system, dataset), corrects)];
+    let rows = [
+        entry(Kind::Answered, dispute.about(), body),
+        entry(Kind::Corrected, dispute.filed_under(&newer.fix.event_id), corrects),
+    ];
     disputes.append_to_ledger(&mut tx, &rows).await?;
-    disputes.audit(&mut tx, (id, system, dataset), "dispute-uphold", reason).await?;
+    disputes.audit(&mut tx, dispute.filed_under(id), "dispute-uphold", reason).await?;
     tx.commit().await?;
     Ok(true)
 }
@@ -141,7 +119,7 @@ async fn receivers_of_wrong_value<'a>(
     Ok(wrong)
 }
 
-fn receiver(version: &Version, to: &Recipient, NewerVersion { fix, earlier: before, .. }: &NewerVersion) -> Value {
+fn receiver(version: &Version, to: &Recipient, NewerVersion { fix, earlier: before, .. }: &NewerVersion) -> Receiver {
     // The record may have been withdrawn from this receiver before it was corrected.
     let mut since_last_delivery = before.iter().chain([fix]).rev().take_while(|later| later.to(&to.subscription).is_none());
     let withdrawn = since_last_delivery.find_map(|later| later.withdrawn.get(&to.subscription));
@@ -150,5 +128,16 @@ fn receiver(version: &Version, to: &Recipient, NewerVersion { fix, earlier: befo
         (None, Some(delivery)) => ("withdrawal", "sent", delivery.clone()),
         (None, None) => ("withdrawal", "due", String::new()),
     };
-    json!({ "s": to.subscription, "a": to.agreement, "p": to.purpose, "e": version.event_id, "w": to.delivery(), "k": kind, "t": state, "d": delivery })
+    Receiver {
+        subscription: to.subscription.clone(),
+        agreement: to.agreement.clone(),
+        purpose: to.purpose.clone(),
+        kind: kind.to_owned(),
+        state: state.to_owned(),
+        delivery_id: delivery,
+        receipt: String::new(),
+        at: 0,
+        wrong_event: version.event_id.clone(),
+        wrong_delivery: to.delivery(),
+    }
 }

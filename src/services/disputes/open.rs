@@ -6,7 +6,8 @@ use super::{
     Claim, Disputant, DisputeStore, DisputeTarget, INVALID_TEXT, MAX_TEXT_CHARS, NO_COPY, NO_FIELD, NOT_RECEIVED,
     compare::{self, DisputedValue, Field},
     dotted, receipt_wait,
-    storage::{MAX_ATTEMPTS, entry, failed},
+    repository::{self, NewDispute},
+    storage::{About, MAX_ATTEMPTS, entry, failed},
     versions::{self, Recipient, Version},
 };
 use ::versions::latest;
@@ -43,16 +44,16 @@ impl DisputedObject {
     /// Resolves the hub's object ID for a record. Without an event, tries both forms that the ID can have.
     async fn find(
         disputes: &DisputeStore,
-        (source, dataschema, subject): (&str, &str, &str),
+        source: &str,
+        dataschema: &str,
+        subject: &str,
         event: Option<(String, i64)>,
     ) -> Result<Self, Fault> {
         let id = match &event {
             Some((event, _)) => object_of(event, source, dataschema, subject),
             None => {
                 let [hashed, placed] = objects_of(source, dataschema, subject);
-                let sql = "SELECT object_id FROM fence WHERE object_id IN ($1, $2)";
-                let found = disputes.store.read(sql, &[hashed.as_str().into(), placed.into()]).await.map_err(failed)?;
-                found.first().map_or(hashed, |row| row.text(0))
+                crate::foreign::known_object(&disputes.store, &hashed, &placed).await.map_err(failed)?.unwrap_or(hashed)
             }
         };
         Ok(Self {
@@ -97,7 +98,7 @@ pub async fn open(
     disputed.delivered_id = delivered_id.or_else(|| object.delivered_id.clone());
     let mut attempt = 1;
     loop {
-        match write(disputes, disputant, &object, &version, claim, (&id, &disputed), workdays).await {
+        match write(disputes, disputant, &object, &version, claim, &disputed, workdays).await {
             Ok(created) => return Ok(Opened { id, created }),
             Err(error) if attempt == MAX_ATTEMPTS => return Err(error.fault()),
             Err(_) => attempt += 1,
@@ -131,7 +132,7 @@ async fn resolve_version(
         None => versions.into_iter().next_back(),
     };
     let version = version.ok_or_else(not_received)?;
-    ensure_received(disputes, agreements, disputant, (object.dataset(), &version), claim).await?;
+    ensure_received(disputes, agreements, disputant, object.dataset(), &version, claim).await?;
     Ok((object, version))
 }
 
@@ -169,10 +170,9 @@ async fn find(
 ) -> Result<DisputedObject, Fault> {
     match target {
         DisputeTarget::Record { source, dataschema, subject, event } => {
-            let schema = versions::resolve_schema(&disputes.store, (source, dataschema, subject), event.as_deref())
-                .await
-                .map_err(failed)?;
-            DisputedObject::find(disputes, (source, &schema, subject), event.clone().map(|event| (event, 0))).await
+            let schema =
+                versions::resolve_schema(&disputes.store, source, dataschema, subject, event.as_deref()).await.map_err(failed)?;
+            DisputedObject::find(disputes, source, &schema, subject, event.clone().map(|event| (event, 0))).await
         }
         DisputeTarget::Delivery(id) => {
             let copies = versions::copies(disputes, std::slice::from_ref(id)).await.map_err(failed)?;
@@ -186,13 +186,12 @@ async fn find(
                 let receiver = copy.subscription.as_ref().map(|slug| slug.as_str()).unwrap_or_default();
                 let scope = Scope::Subject { source: &copy.source, dataset: copy.dataset_name() };
                 let subject = agreements.source_key(receiver, scope, &copy.subject);
-                let object = DisputedObject::find(disputes, (&copy.source, &schema, &subject), event).await?;
+                let object = DisputedObject::find(disputes, &copy.source, &schema, &subject, event).await?;
                 return Ok(DisputedObject { delivered_id: Some(copy.delivered_id().to_string()), ..object });
             }
-            let sql = "SELECT subscription FROM receipt WHERE delivery_id = $1";
-            let rows = disputes.store.read(sql, &[id.as_str().into()]).await.map_err(failed)?;
+            let receiver = crate::foreign::receipt_subscription(&disputes.store, id).await.map_err(failed)?;
             let was_delivered =
-                rows.first().is_some_and(|row| matches!(disputant, Disputant::Office) || row.text(0) == disputant.as_str());
+                receiver.is_some_and(|receiver| matches!(disputant, Disputant::Office) || receiver == disputant.as_str());
             if was_delivered && copies.is_empty() {
                 let fault = Fault::new(NO_COPY, "the copy of this delivery has expired").at_pointer("/delivery_id");
                 return Err(fault.hint("name the record instead, by the id, source, dataschema and subject of its event"));
@@ -207,7 +206,8 @@ async fn ensure_received(
     disputes: &DisputeStore,
     agreements: &Agreements,
     disputant: &Disputant,
-    (dataset, version): (&str, &Version),
+    dataset: &str,
+    version: &Version,
     claim: &Claim,
 ) -> Result<(), Fault> {
     let to: Vec<&Recipient> = match disputant {
@@ -249,41 +249,38 @@ async fn write(
     object: &DisputedObject,
     version: &Version,
     claim: &Claim,
-    (id, disputed): (&str, &DisputedValue),
+    disputed: &DisputedValue,
     workdays: u16,
 ) -> Result<bool, Error> {
+    let id = &id(disputant, &object.id, &version.event_id, &claim.pointer);
     let now = clock::millis();
     let due = clock::iso_date(workday::add_workdays(clock::today(), u32::from(workdays)));
     let system = object.source.strip_prefix("/systems/").unwrap_or(&object.source);
     let dataset = object.dataset();
     let body = json!({ "problem": claim.problem, "proposed": claim.proposed });
     let mut tx = disputes.store.begin().await?;
-    let sql = "INSERT INTO dispute (id, opened_by, system, dataset, dataschema, subject, object_id, event_id, pointer, state, outcome, said, body, \
-               reason, opened_at, due_on, promised_at, checked_event, checked, fix_event, fix_said, fix_sequence, answered_at, answered_by, closed_at) \
-               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, 'opened', '', $10, $11, '', $12, $13, 0, '', '', '', '', 0, 0, '', 0) \
-               ON CONFLICT DO NOTHING";
-    let args = [
-        id.into(),
-        disputant.as_str().into(),
-        system.into(),
-        dataset.into(),
-        object.dataschema.as_str().into(),
-        object.subject.as_str().into(),
-        object.id.as_str().into(),
-        version.event_id.as_str().into(),
-        claim.pointer.as_str().into(),
-        serde_json::to_string(disputed).unwrap_or_default().into(),
-        disputes.seal(&body).into(),
-        now.into(),
-        due.as_str().into(),
-    ];
-    if tx.execute(sql, &args).await? == 0 {
+    let new = NewDispute {
+        id,
+        opened_by: disputant.as_str(),
+        system,
+        dataset,
+        dataschema: &object.dataschema,
+        subject: &object.subject,
+        object_id: &object.id,
+        event_id: &version.event_id,
+        pointer: &claim.pointer,
+        value: disputed,
+        encrypted_claim: disputes.seal(&body),
+        opened_at: now,
+        due_on: &due,
+    };
+    if !repository::insert(&mut tx, new).await? {
         return Ok(false);
     }
     let field = dotted(&claim.pointer);
     let proof: Value = json!({ "dispute": id, "by": disputant.as_str(), "field": field, "value": disputed.plain, "due": due });
-    disputes.append_to_ledger(&mut tx, &[entry(Kind::Disputed, (&version.event_id, system, dataset), proof)]).await?;
-    disputes.audit(&mut tx, (id, system, dataset), "dispute-open", "").await?;
+    disputes.append_to_ledger(&mut tx, &[entry(Kind::Disputed, About { id: &version.event_id, system, dataset }, proof)]).await?;
+    disputes.audit(&mut tx, About { id, system, dataset }, "dispute-open", "").await?;
     tx.commit().await?;
     Ok(true)
 }
@@ -333,7 +330,7 @@ mod tests {
             let mut version = Version::default();
             version.to.push(Recipient { subscription, agreement, purpose, occurrence, is_proven: true });
             let claim = Claim { pointer: pointer.to_owned(), problem: "x".to_owned(), proposed: None };
-            let found = ensure_received(&disputes, &agreements, &disputant, (dataset, &version), &claim).await;
+            let found = ensure_received(&disputes, &agreements, &disputant, dataset, &version, &claim).await;
             assert_eq!(found.err().map(|fault| fault.code), expected, "{dataset} {pointer}");
         }
     }

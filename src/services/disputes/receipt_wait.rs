@@ -5,8 +5,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::{DisputeStore, DisputeTarget, NOT_RECEIVED, RECEIPT_PENDING, storage::failed, versions};
-use db::{Arg, Error, Pages};
+use super::{DisputeStore, DisputeTarget, NOT_RECEIVED, RECEIPT_PENDING, repository, storage::failed, versions};
+use db::Error;
 use errors::Fault;
 use model::{
     clock,
@@ -23,9 +23,6 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// Age in milliseconds after which a mailbox row without a receipt is assumed to have an expired receipt, not a pending
 /// receipt.
 const MAILBOX_RECEIPT_WINDOW_MS: i64 = 3_600_000;
-/// Page size for reading arrivals. One ID prefix can have many more, because all versions of a record share it, as do all
-/// keys without digits.
-pub(super) const ARRIVALS_PAGE: i64 = 1_000;
 
 /// Runs the lookup `lookup` once the disputed delivery has been recorded. Retries once if the lookup reports `NOT_RECEIVED`.
 pub(super) async fn after_receipt_recorded<T, F: Future<Output = Result<T, Fault>>>(
@@ -75,7 +72,7 @@ async fn resolve_delivery(disputes: &DisputeStore, partner: &str, target: &Dispu
         }
         DisputeTarget::Record { event: None, .. } => Ok(None),
         DisputeTarget::Record { source, dataschema, subject, event: Some(event) } => {
-            let schema = versions::resolve_schema(&disputes.store, (source, dataschema, subject), Some(event.as_str())).await?;
+            let schema = versions::resolve_schema(&disputes.store, source, dataschema, subject, Some(event.as_str())).await?;
             let versions = versions::load_delivered(&disputes.store, &object_of(event, source, &schema, subject), None).await?;
             let to = versions.iter().find(|version| version.event_id == *event).and_then(|version| version.to(partner));
             Ok(to.map(|to| DeliveryRef { delivery: to.delivery(), prefix: Some(to.occurrence.clone()) }))
@@ -85,41 +82,26 @@ async fn resolve_delivery(disputes: &DisputeStore, partner: &str, target: &Dispu
 
 async fn is_receipt_pending(disputes: &DisputeStore, partner: &str, reference: &DeliveryRef) -> Result<bool, Error> {
     let (store, delivery) = (&disputes.store, reference.delivery.as_str());
-    let sql = "SELECT at FROM receipt WHERE delivery_id = $1 AND subscription = $2";
-    if !store.read(sql, &[delivery.into(), partner.into()]).await?.is_empty() {
+    if crate::foreign::receipt_subscription(store, delivery).await?.is_some_and(|receiver| receiver == partner) {
         let Some(copy) = versions::copies(disputes, &[delivery.to_owned()]).await?.remove(delivery) else { return Ok(false) };
-        let sql = "SELECT open FROM arrival WHERE occurrence = $1 AND state = 'early'";
-        return Ok(!store.read(sql, &[copy.occurrence.as_str().into()]).await?.is_empty());
+        return crate::foreign::is_early(store, copy.occurrence.as_str()).await;
     }
-    let sql = "SELECT at FROM mailbox WHERE delivery_id = $1 AND partner = $2 AND at > $3";
-    let args = [delivery.into(), partner.into(), (clock::millis() - MAILBOX_RECEIPT_WINDOW_MS).into()];
-    Ok(!store.read(sql, &args).await?.is_empty() || is_open(disputes, partner, reference).await?)
+    let since = clock::millis() - MAILBOX_RECEIPT_WINDOW_MS;
+    Ok(dispatcher::repository::mailbox::was_appended_since(store, partner, delivery, since).await?
+        || is_open(disputes, partner, reference).await?)
 }
 
 /// Returns whether the delivery is a verification query, which also goes to a mailbox but never gets a receipt. The search
 /// uses the indexed send time, which is recorded just before the query enters the mailbox.
 async fn is_query(disputes: &DisputeStore, reference: &DeliveryRef) -> Result<bool, Error> {
-    let sql = "SELECT query_no FROM verification_query WHERE sent_at > $2 AND delivery_id = $1 LIMIT 1";
-    Ok(!disputes
-        .store
-        .read(sql, &[reference.delivery.as_str().into(), (clock::millis() - 2 * MAILBOX_RECEIPT_WINDOW_MS).into()])
-        .await?
-        .is_empty())
+    let since = clock::millis() - 2 * MAILBOX_RECEIPT_WINDOW_MS;
+    verification::repository::queries::was_sent_since(&disputes.store, &reference.delivery, since).await
 }
 
 /// Returns whether the delivery is still queued for the partner's lane or in flight.
 async fn is_open(disputes: &DisputeStore, partner: &str, reference: &DeliveryRef) -> Result<bool, Error> {
     let Some(prefix) = reference.prefix.as_deref() else { return Ok(false) };
-    let sql = "SELECT occurrence FROM arrival WHERE occurrence > $3 AND occurrence < $1 AND open > 0 \
-               AND NOT EXISTS (SELECT 1 FROM dead WHERE dead.occurrence = arrival.occurrence AND dead.subscription = $2) \
-               ORDER BY occurrence LIMIT $4";
-    let args = [Arg::from(format!("{prefix}z")), Arg::from(partner)];
-    let mut pages = Pages::new(&disputes.store, sql, &args, vec![(0, Arg::from(prefix))], ARRIVALS_PAGE);
-    let partner = SubscriptionId::from(partner);
-    while let Some(rows) = pages.read().await? {
-        if rows.iter().any(|row| DeliveryId::derive(&Occurrence::from(row.str(0)), &partner).as_str() == reference.delivery) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    let subscription = SubscriptionId::from(partner);
+    let is_disputed = |occurrence: &Occurrence| DeliveryId::derive(occurrence, &subscription).as_str() == reference.delivery;
+    repository::any_open_occurrence(&disputes.store, partner, prefix, is_disputed).await
 }

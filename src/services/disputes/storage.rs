@@ -33,7 +33,7 @@ impl DisputeStore {
 
     /// Audits an officer's decision in the same transaction as the decision. Callers pass an empty `reason` when the reason is
     /// stored encrypted with the dispute, because it may contain personal data and the ledger is permanent.
-    pub(super) async fn audit(&self, tx: &mut Tx, about: (&str, &str, &str), decision: &str, reason: &str) -> Result<(), Error> {
+    pub(super) async fn audit(&self, tx: &mut Tx, about: About<'_>, decision: &str, reason: &str) -> Result<(), Error> {
         let Some(by) = &self.officer else { return Ok(()) };
         let body = json!({ "decision": decision, "by": by, "reason": redact_numbers(reason) });
         chain::append_shared(&self.keys.ledger, tx, AUDIT, &[entry(Kind::Decided, about, body)]).await
@@ -57,14 +57,22 @@ impl DisputeStore {
     }
 }
 
+/// The event or dispute, the system and the dataset under which a ledger entry is filed.
+#[derive(Clone, Copy)]
+pub(super) struct About<'a> {
+    pub id: &'a str,
+    pub system: &'a str,
+    pub dataset: &'a str,
+}
+
 /// Builds a ledger entry for a dispute, filed under the event that it concerns.
-pub(super) fn entry(kind: Kind, (event, system, dataset): (&str, &str, &str), body: Value) -> Entry {
+pub(super) fn entry(kind: Kind, about: About<'_>, body: Value) -> Entry {
     Entry {
         kind,
-        event_id: event.to_owned(),
-        system: system.to_owned(),
+        event_id: about.id.to_owned(),
+        system: about.system.to_owned(),
         bookdate: clock::iso_date(clock::today()),
-        dataset: dataset.to_owned(),
+        dataset: about.dataset.to_owned(),
         body,
     }
 }

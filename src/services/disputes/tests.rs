@@ -294,7 +294,7 @@ async fn a_dispute_waits_for_a_delivery_that_is_not_recorded_yet() {
     let others = "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) \
                   SELECT value ->> 0, 'tekun', 'd', 'routed', 1, 0 FROM {rows}";
     let prefix = IdPrefix::of_row("file#1").unwrap();
-    let before = (0..super::receipt_wait::ARRIVALS_PAGE).map(|one| format!("{}-0{one}", prefix.as_str()));
+    let before = (0..super::repository::ARRIVALS_PAGE).map(|one| format!("{}-0{one}", prefix.as_str()));
     store.write(others, &[db::Arg::rows(before)]).await.unwrap();
     store.write(arrival, &[occurrence.as_str().into()]).await.unwrap();
     store.write(mailbox, &[id.as_str().into(), clock::millis().into()]).await.unwrap();

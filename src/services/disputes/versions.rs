@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use super::DisputeStore;
 use db::{Error, Store};
@@ -12,9 +12,6 @@ use ledger::{
 };
 use model::event::{DeliveryId, Event, EventId, Occurrence, SubscriptionId, id::first_version, objects_of};
 use versions::copies::DeliveryTable;
-
-const EVENTS: &str = "SELECT event_id, sequence, said, CAST(1 AS BIGINT) FROM fence WHERE object_id = $1 \
-     UNION ALL SELECT event_id, sequence, '', CAST(0 AS BIGINT) FROM object_past WHERE object_id = $1";
 
 /// A partner to which a version was routed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,8 +75,8 @@ pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(
         one.newest |= newest;
         one.deleted |= content_key.starts_with("delete:");
     };
-    for row in store.read(EVENTS, &[object.into()]).await? {
-        add(row.text(0), row.int(1), &row.text(2), row.int(3) == 1);
+    for stored in crate::foreign::versions_of(store, object).await? {
+        add(stored.event_id, stored.sequence, &stored.content_key, stored.is_latest);
     }
     if let Some((event, sequence)) = also {
         add(event.to_owned(), sequence, "", false);
@@ -111,14 +108,16 @@ pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(
 /// returned.
 pub(super) async fn resolve_schema(
     store: &Store,
-    (source, dataschema, subject): (&str, &str, &str),
+    source: &str,
+    dataschema: &str,
+    subject: &str,
     event: Option<&str>,
 ) -> Result<String, Error> {
     let first = first_version(dataschema).into_owned();
     if first != dataschema {
         for object in objects_of(source, dataschema, subject) {
-            let versions = store.read(EVENTS, &[object.into()]).await?;
-            if versions.iter().any(|version| event.is_none_or(|event| version.str(0) == event)) {
+            let versions = crate::foreign::versions_of(store, &object).await?;
+            if versions.iter().any(|version| event.is_none_or(|event| version.event_id == event)) {
                 return Ok(dataschema.to_owned());
             }
         }
@@ -159,9 +158,7 @@ pub(super) async fn copies(disputes: &DisputeStore, deliveries: &[String]) -> Re
 
 /// Returns the receipt time and receipt of each of these deliveries that has one.
 pub(super) async fn receipts(store: &Store, deliveries: &[String]) -> Result<BTreeMap<String, (i64, String)>, Error> {
-    let rows: Value = deliveries.iter().map(|id| json!({ "d": id })).collect();
-    let sql = "SELECT r.delivery_id, r.at, r.receipt FROM {rows} JOIN receipt r ON r.delivery_id = value ->> 'd'";
-    Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| (row.text(0), (row.int(1), row.text(2)))).collect())
+    crate::foreign::receipts(store, deliveries).await
 }
 
 /// Like [`receipts`], but from the ledger entries of these versions, because the database expires receipts. The ledger is

@@ -5,12 +5,12 @@ use serde_json::{Map, Value, json};
 
 use super::{
     DisputeStore, NO_DISPUTE, compare,
-    list::{self, COLUMNS, Dispute, Receiver},
+    repository::{self, Dispute, Receiver},
     storage::entry,
     versions::{self, Recipient, Version},
 };
 use bus::{Bus, Confirm, Message};
-use db::{Arg, Error};
+use db::Error;
 use errors::Fault;
 use identity::index::reassign::current_keys;
 use ledger::{
@@ -24,12 +24,6 @@ use model::{
 };
 use settings::keys::Keys;
 
-/// Links a withdrawal to its persons through the same source records as the wrong event, so that splitting a person moves
-/// both events together.
-const SAME_RECORDS: &str = "UPDATE person_event SET records = COALESCE((SELECT w.records FROM person_event w \
-     WHERE w.person_key = person_event.person_key AND w.event_id = $3), records) \
-     WHERE event_id = $2 AND person_key IN (SELECT value ->> 0 FROM {rows})";
-
 /// Publishes a dispute's pending withdrawals, then marks them as sent. After a crash in between, they are published again
 /// with the same IDs.
 pub(super) async fn publish_due(
@@ -38,7 +32,7 @@ pub(super) async fn publish_due(
     agreements: &Agreements,
     dispute: &Dispute,
 ) -> Result<(), Error> {
-    let mut due = list::receivers(&disputes.store, &dispute.id).await?;
+    let mut due = repository::receivers(&disputes.store, &dispute.id).await?;
     // A partner whose file was removed has no queue. Its withdrawal stays due until it is waived.
     due.retain(|one| one.state == "due" && agreements.partner(&one.subscription).is_some());
     if due.is_empty() {
@@ -51,12 +45,12 @@ pub(super) async fn publish_due(
         // If the partner has since been sent a newer version, a deletion would remove the correct value. The exception is a
         // withdrawal that may already be on the bus: it must be counted, and its sequence is older than that version's.
         if let Some(to) = newer(&versions, dispute, one).filter(|_| one.delivery_id.is_empty()) {
-            await_newer_delivery(disputes, dispute, one, &to.delivery()).await?;
+            repository::await_newer_delivery(&disputes.store, &dispute.id, one, &to.delivery()).await?;
             continue;
         }
         let copy = withdrawal(&disputes.keys, agreements, dispute, one, copies.get(&one.wrong_delivery));
         let Some(delivery) = copy.deliveryid.clone() else { continue };
-        if !record_attempt(disputes, dispute, one, delivery.as_str()).await? {
+        if !repository::record_withdrawal_attempt(&disputes.store, &dispute.id, one, delivery.as_str()).await? {
             continue;
         }
         let message = Message::delivery(&SubscriptionId::from(one.subscription.as_str()), &delivery, &copy);
@@ -80,14 +74,14 @@ pub async fn rebuild_withdrawal(
     id: &str,
     subscription: &str,
 ) -> Result<Option<Message>, Error> {
-    let found = disputes.store.read(&format!("{COLUMNS} WHERE id = $1"), &[id.into()]).await?.first().map(Dispute::of);
-    let receivers = list::receivers(&disputes.store, id).await?;
+    let found = repository::find(&disputes.store, id).await?;
+    let receivers = repository::receivers(&disputes.store, id).await?;
     let Some((dispute, one)) = found.zip(receivers.into_iter().find(|one| one.subscription == subscription)) else {
         return Err(Error::Incompatible(Box::new(Fault::new(NO_DISPUTE, "dispute not found"))));
     };
     let versions = versions::with_withdrawals(&disputes.store, &dispute.object_id, None).await?;
     if let Some(to) = newer(&versions, &dispute, &one) {
-        await_newer_delivery(disputes, &dispute, &one, &to.delivery()).await?;
+        repository::await_newer_delivery(&disputes.store, &dispute.id, &one, &to.delivery()).await?;
         return Ok(None);
     }
     let copies = versions::copies(disputes, std::slice::from_ref(&one.wrong_delivery)).await?;
@@ -100,25 +94,6 @@ pub async fn rebuild_withdrawal(
 fn newer<'a>(versions: &'a [Version], dispute: &Dispute, to: &Receiver) -> Option<&'a Recipient> {
     let since = versions.iter().position(|version| version.event_id == dispute.fix_event)?;
     versions[since..].iter().rev().find_map(|version| version.to(&to.subscription))
-}
-
-/// Records that the withdrawal may be on the bus from now on. Returns false if it has been waived or handled by another
-/// router.
-async fn record_attempt(disputes: &DisputeStore, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<bool, Error> {
-    let sql = "UPDATE dispute_receiver SET delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
-    disputes
-        .store
-        .write(sql, &[dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()])
-        .await
-        .map(|rows| rows > 0)
-}
-
-/// Switches the receiver from a withdrawal to awaiting the receipt of a newer version that it was sent.
-async fn await_newer_delivery(disputes: &DisputeStore, dispute: &Dispute, to: &Receiver, delivery: &str) -> Result<(), Error> {
-    let sql = "UPDATE dispute_receiver SET kind = 'version', state = 'sent', delivery_id = $3 \
-               WHERE dispute_id = $1 AND subscription = $2 AND state = $4 AND state IN ('due', 'sent') AND delivery_id = $5";
-    let args = [dispute.id.as_str(), &to.subscription, delivery, &to.state, &to.delivery_id].map(Arg::from);
-    disputes.store.write(sql, &args).await.map(|_| ())
 }
 
 /// Builds the deletion event for a receiver, with the identifiers under which it knows the record.
@@ -198,23 +173,21 @@ async fn record_sent(
         .unwrap_or_default();
     let persons = current_keys::filed_under(&disputes.store, &to.wrong_event, &persons).await?;
     let mut tx = disputes.store.begin().await?;
-    // The withdrawal is already on the bus, even if its receiver has been waived since.
-    let sql = "UPDATE dispute_receiver SET state = CASE state WHEN 'due' THEN 'sent' ELSE state END, delivery_id = $3 \
-               WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'waived')";
-    let args = [dispute.id.as_str().into(), to.subscription.as_str().into(), delivery.into()];
-    let counted = "SELECT occurrence FROM arrival WHERE occurrence = $1 AND state <> 'early'";
-    if tx.execute(sql, &args).await? == 0 || !tx.read(counted, &[copy.occurrence.as_str().into()]).await?.is_empty() {
+    if !repository::mark_withdrawal_sent(&mut tx, &dispute.id, to, delivery).await?
+        || crate::foreign::is_counted(&mut tx, copy.occurrence.as_str()).await?
+    {
         // Another process has already counted it.
         return Ok(());
     }
-    let (system, day) = (dispute.system.as_str(), copy.bookdate.as_str());
+    let day = copy.bookdate.as_str();
     let persons_named = persons.iter().map(AsRef::as_ref).collect();
     internal_events::count(&mut tx, &[InternalEvent { event: copy, receivers: vec![&to.subscription], persons: persons_named }])
         .await?;
-    tx.execute(SAME_RECORDS, &[Arg::rows(&persons), copy.id.as_str().into(), to.wrong_event.as_str().into()]).await?;
+    // Link both events through the same source records, so that splitting a person moves them together.
+    crate::foreign::copy_source_records(&mut tx, &persons, copy.id.as_str(), &to.wrong_event).await?;
     let body = json!({ "occurrence": copy.occurrence, "to": [[to.subscription, to.agreement, to.purpose]], "persons": persons,
         "dispute": dispute.id, "withdraws": to.wrong_event, "division": copy.division });
-    let row = entry(Kind::Received, (copy.id.as_str(), system, &dispute.dataset), body);
+    let row = entry(Kind::Received, dispute.filed_under(copy.id.as_str()), body);
     disputes.append_to_ledger(&mut tx, &[ledger::Entry { bookdate: day.to_owned(), ..row }]).await?;
     tx.commit().await
 }

@@ -7,14 +7,15 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::{
     DisputeStore,
     backoff::ReceiptBackoff,
-    list::{self, COLUMNS, Dispute},
     newer_version::{NewerVersionCheck, check_for_correction, mark_corrected},
+    repository::{self, Comparison, Dispute, ReceivedCorrection, Stage},
     storage::entry,
     versions::{self, Recipient},
     withdraw,
@@ -25,21 +26,23 @@ use ledger::Kind;
 use model::{agreements::Agreements, clock};
 
 const PAUSE: Duration = Duration::from_secs(1);
-/// Page size for reading disputes.
-const PAGE: i64 = 500;
-/// SQL condition that matches disputes with an outstanding receipt.
-const AWAITS_RECEIPT: &str =
-    "EXISTS (SELECT 1 FROM dispute_receiver r WHERE r.dispute_id = dispute.id AND r.state IN ('due', 'sent'))";
 
 /// Advances open disputes once a second until cancelled.
-pub async fn run(bus: Arc<dyn Bus>, disputes: DisputeStore, agreements: Arc<Agreements>, cancel: CancellationToken) {
-    let mut backoff = ReceiptBackoff::default();
-    while !cancel.is_cancelled() {
-        if let Err(error) = pass(bus.as_ref(), &disputes, &agreements, &mut backoff).await {
-            tracing::warn!(code = %error.fault().code, "dispute pass failed, retrying");
+pub fn run(
+    bus: Arc<dyn Bus>,
+    disputes: DisputeStore,
+    agreements: Arc<Agreements>,
+    cancel: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let mut backoff = ReceiptBackoff::default();
+        while !cancel.is_cancelled() {
+            if let Err(error) = pass(bus.as_ref(), &disputes, &agreements, &mut backoff).await {
+                tracing::warn!(code = %error.fault().code, "dispute pass failed, retrying");
+            }
+            clock::pause(PAUSE, &cancel).await;
         }
-        clock::pause(PAUSE, &cancel).await;
-    }
+    })
 }
 
 /// Advances every open dispute once, and returns the number closed.
@@ -59,18 +62,15 @@ async fn pass(
 ) -> Result<usize, Error> {
     // A failing dispute must not block the others.
     let mut failed = None;
-    for dispute in in_state(disputes, "state = 'opened'").await? {
+    for dispute in repository::at_stage(&disputes.store, Stage::Opened).await? {
         failed = queue(disputes, &dispute).await.err().or(failed);
     }
-    // Only disputes whose record has a new version since the last check.
-    let has_new_version = "state = 'sent' AND EXISTS (SELECT 1 FROM fence f WHERE f.object_id = dispute.object_id \
-                AND f.event_id <> dispute.event_id AND f.event_id <> dispute.checked_event)";
-    for dispute in in_state(disputes, has_new_version).await? {
+    for dispute in repository::at_stage(&disputes.store, Stage::HasNewVersion).await? {
         failed = check_newer_version(disputes, agreements, &dispute).await.err().or(failed);
     }
     let mut closed = 0;
-    let ready = in_state(disputes, &format!("state = 'answered' AND NOT {AWAITS_RECEIPT}")).await?;
-    let due = backoff.due(in_state(disputes, &format!("state = 'answered' AND {AWAITS_RECEIPT}")).await?, Instant::now());
+    let ready = repository::at_stage(&disputes.store, Stage::ReadyToClose).await?;
+    let due = backoff.due(repository::at_stage(&disputes.store, Stage::AwaitsReceipts).await?, Instant::now());
     for dispute in ready.into_iter().chain(due) {
         match finish(bus, disputes, agreements, &dispute).await {
             Ok(done) => closed += usize::from(done),
@@ -85,9 +85,15 @@ async fn check_newer_version(disputes: &DisputeStore, agreements: &Agreements, d
         NewerVersionCheck::Changed(newer) => {
             mark_corrected(disputes, agreements, dispute, &newer, "record", "").await.map(|_| ())
         }
-        NewerVersionCheck::Unchanged(newer) => record_comparison(disputes, dispute, &newer.last, "unchanged").await,
-        NewerVersionCheck::Unknown(newer) => record_comparison(disputes, dispute, &newer.last, "unknown").await,
-        NewerVersionCheck::Nothing(last) => record_comparison(disputes, dispute, &last, "").await,
+        NewerVersionCheck::Unchanged(newer) => {
+            repository::record_comparison(&disputes.store, &dispute.id, &newer.last, Comparison::Unchanged).await
+        }
+        NewerVersionCheck::Unknown(newer) => {
+            repository::record_comparison(&disputes.store, &dispute.id, &newer.last, Comparison::Unknown).await
+        }
+        NewerVersionCheck::Nothing(last) => {
+            repository::record_comparison(&disputes.store, &dispute.id, &last, Comparison::Repeat).await
+        }
         NewerVersionCheck::Pending => Ok(()),
     }
 }
@@ -100,25 +106,10 @@ async fn finish(bus: &dyn Bus, disputes: &DisputeStore, agreements: &Agreements,
     close(disputes, dispute).await
 }
 
-/// Loads all disputes that match an SQL condition, page by page.
-async fn in_state(disputes: &DisputeStore, condition: &str) -> Result<Vec<Dispute>, Error> {
-    let sql = format!("{COLUMNS} WHERE {condition} AND id > $1 ORDER BY id LIMIT $2");
-    let mut found: Vec<Dispute> = Vec::new();
-    loop {
-        let after = found.last().map(|last| last.id.clone()).unwrap_or_default();
-        let page = disputes.store.read(&sql, &[after.into(), PAGE.into()]).await?;
-        found.extend(page.iter().map(Dispute::of));
-        if (page.len() as i64) < PAGE {
-            return Ok(found);
-        }
-    }
-}
-
 /// Moves a new dispute into the queue of the owning system's office.
 async fn queue(disputes: &DisputeStore, dispute: &Dispute) -> Result<(), Error> {
     let mut tx = disputes.store.begin().await?;
-    let sql = "UPDATE dispute SET state = 'sent' WHERE id = $1 AND COALESCE(state = 'opened', FALSE)";
-    if tx.execute(sql, &[dispute.id.as_str().into()]).await? == 0 {
+    if !repository::mark_queued(&mut tx, &dispute.id).await? {
         return Ok(());
     }
     let body = json!({ "dispute": dispute.id, "desk": dispute.system, "due": dispute.due_on });
@@ -126,17 +117,9 @@ async fn queue(disputes: &DisputeStore, dispute: &Dispute) -> Result<(), Error> 
     tx.commit().await
 }
 
-/// Stores the comparison result for a newer version, so that it is compared only once.
-async fn record_comparison(disputes: &DisputeStore, dispute: &Dispute, last: &str, result: &str) -> Result<(), Error> {
-    // A repeat of the same content keeps the previous result.
-    let sql = "UPDATE dispute SET checked_event = $2, checked = CASE WHEN $3 = '' THEN checked ELSE $3 END \
-               WHERE id = $1 AND COALESCE(state = 'sent', FALSE)";
-    disputes.store.write(sql, &[dispute.id.as_str().into(), last.into(), result.into()]).await.map(|_| ())
-}
-
 /// Records the receipts that have arrived. A receipt for a version newer than the correction also counts.
 async fn record_receipts(disputes: &DisputeStore, dispute: &Dispute) -> Result<(), Error> {
-    let mut open = list::receivers(&disputes.store, &dispute.id).await?;
+    let mut open = repository::receivers(&disputes.store, &dispute.id).await?;
     open.retain(|one| one.state == "sent");
     if open.is_empty() {
         return Ok(());
@@ -155,30 +138,25 @@ async fn record_receipts(disputes: &DisputeStore, dispute: &Dispute) -> Result<(
     // The corrected record may be older than `retention.receipts`, so consult the ledger too.
     let mut receipts = Box::pin(versions::receipts_from_ledger(&disputes.store, &versions, &ids)).await?;
     receipts.extend(versions::receipts(&disputes.store, &ids).await?);
-    let mut rows: BTreeMap<&str, Value> = BTreeMap::new();
+    let mut rows: BTreeMap<&str, ReceivedCorrection> = BTreeMap::new();
     for (name, delivery) in &candidates {
         if let Some((at, receipt)) = receipts.get(delivery) {
-            rows.entry(name).or_insert_with(|| json!({ "s": name, "d": delivery, "r": receipt, "at": at.to_string() }));
+            rows.entry(name).or_insert(ReceivedCorrection { subscription: name, delivery, receipt, at: *at });
         }
     }
     if rows.is_empty() {
         return Ok(());
     }
-    let sql = "UPDATE dispute_receiver SET state = 'received', delivery_id = value ->> 'd', receipt = value ->> 'r', at = CAST(value ->> 'at' AS BIGINT) \
-               FROM {rows} WHERE dispute_id = $2 AND subscription = value ->> 's' AND state = 'sent'";
-    let rows: Vec<Value> = rows.into_values().collect();
-    disputes.store.write(sql, &[Value::from(rows).to_string().into(), dispute.id.as_str().into()]).await.map(|_| ())
+    repository::mark_received(&disputes.store, &dispute.id, &rows.into_values().collect::<Vec<_>>()).await
 }
 
 /// Closes an answered dispute if no receipt is outstanding. Returns whether it was closed.
 async fn close(disputes: &DisputeStore, dispute: &Dispute) -> Result<bool, Error> {
     let mut tx = disputes.store.begin().await?;
-    let sql = "UPDATE dispute SET state = 'closed', closed_at = $2 WHERE id = $1 AND COALESCE(state = 'answered', FALSE) AND NOT EXISTS \
-               (SELECT 1 FROM dispute_receiver r WHERE r.dispute_id = $1 AND r.state IN ('due', 'sent'))";
-    if tx.execute(sql, &[dispute.id.as_str().into(), clock::millis().into()]).await? == 0 {
+    if !repository::close(&mut tx, &dispute.id).await? {
         return Ok(false);
     }
-    let receivers = list::receivers_in(&mut tx, &dispute.id).await?;
+    let receivers = repository::receivers_in(&mut tx, &dispute.id).await?;
     let to: Vec<Value> = receivers.iter().map(|one| json!([one.subscription, one.kind, one.state, one.delivery_id])).collect();
     let body = json!({ "dispute": dispute.id, "outcome": dispute.outcome, "to": to });
     disputes.append_to_ledger(&mut tx, &[entry(Kind::Closed, dispute.about(), body)]).await?;

@@ -70,7 +70,7 @@ impl<'h> LookupService<'h> {
         let agreement = self.authorise_lookup(partner, dataset, request).await?;
         self.count(partner, agreement, id).await?;
         let (records, next) = self.disclosed_page(persons, partner, agreement, id, request).await?;
-        self.audit_lookup(partner, (agreement, dataset), id, request, &records).await?;
+        self.audit_lookup(partner, agreement, dataset, id, request, &records).await?;
         Ok(LookupResponse::of(agreement, records, next))
     }
 
@@ -243,7 +243,8 @@ impl<'h> LookupService<'h> {
     async fn audit_lookup(
         &self,
         partner: &str,
-        (agreement, dataset): (&Agreement, &str),
+        agreement: &Agreement,
+        dataset: &str,
         id: &str,
         request: &LookupRequest,
         records: &[Outgoing],

@@ -126,7 +126,7 @@ pub async fn list(
 ) -> Result<Reply<wire::DisputeList>, Problem> {
     let page = page::page(query.as_deref())?;
     let (at, id) = page.after.unwrap_or((i64::MIN, String::new()));
-    let range = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
+    let range = page.from.unwrap_or(i64::MIN)..page.to.unwrap_or(i64::MAX);
     let limit = i64::from(page.limit) + 1;
     let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, limit).await?;
     let (disputes, next) = page::split_page(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));

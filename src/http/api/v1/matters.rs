@@ -60,7 +60,7 @@ pub async fn list(
 ) -> Result<Reply<wire::MatterList>, Problem> {
     let page = page::page(query.as_deref())?;
     let (at, id) = page.after.unwrap_or((i64::MIN, String::new()));
-    let range = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
+    let range = page.from.unwrap_or(i64::MIN)..page.to.unwrap_or(i64::MAX);
     let found = list::of_partner(&api.hub.store, &caller.partner, (at, &id), range, i64::from(page.limit) + 1).await?;
     let (matters, next) = page::split_page(&found, page.limit, |last| page::cursor(last.opened_at, &last.id));
     let service = api.hub.services();

@@ -1,14 +1,14 @@
 //! Manual linking: an officer moves a request into a matter, or separates it from one.
 
-use super::{MANUAL, busy, sync_from_request, sync_withdrawals};
+use super::{sync_from_request, sync_withdrawals, unlink};
 use crate::{
     CommunityServices, MAX_ATTEMPTS, NO_LINK, NO_MATTER, NO_REQUEST,
     actions::validate_text,
-    list,
+    busy, list,
     matter::Matter,
-    request::{self, PlatformRequest},
+    repository::requests,
+    request::{MANUAL, PlatformRequest},
     unit_of_work::UnitOfWork,
-    unlink,
 };
 use db::Error;
 use errors::Fault;
@@ -17,7 +17,7 @@ use versions::latest;
 
 /// Finds a request by number, or by `SYSTEM/NUMBER` if several systems use the number.
 async fn request_of(services: &CommunityServices, name: &str) -> Result<PlatformRequest, Fault> {
-    let mut found = request::named(&services.store, name).await.map_err(|error| error.fault())?;
+    let mut found = requests::named(&services.store, name).await.map_err(|error| error.fault())?;
     let fault = |message: &'static str| Fault::new(NO_REQUEST, message);
     match found.len() {
         1 => Ok(found.remove(0)),

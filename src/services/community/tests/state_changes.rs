@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{apply_statuses, at, dispatched, hrss, keys, step_input, test_services};
 use crate::{
-    CommunityServices, actions::act, link, list, matter::Matter, outbox, projection, request, state_sync,
+    CommunityServices, actions::act, link, list, matter::Matter, outbox, projection, repository::requests, state_sync,
     unit_of_work::UnitOfWork, worker,
 };
 use model::{
@@ -186,7 +186,7 @@ async fn keeps_a_score_reported_before_the_completion() {
         act(&services, &id, &hrss(), &step_input("complete", ended)).await.unwrap();
         let matter = report(&services, &[]).await;
         assert_eq!((matter.state.as_str(), matter.score), expected, "{ended}");
-        assert!(request::changed_ids(&services.store).await.unwrap().is_empty(), "the request is reprocessed only once");
+        assert!(requests::changed_ids(&services.store).await.unwrap().is_empty(), "the request is reprocessed only once");
     }
 }
 
@@ -237,8 +237,8 @@ async fn versions_handled_by_another_process_are_not_replayed() {
     let event = |status: (&str, u8)| version("community-platform", ("SQ1", "02001"), "p1", status);
     report(&services, &[("ACCEPTED", 3)]).await;
     store_all(&services, &[("COMPLETED", 4), ("ACCEPTED", 5)].map(event)).await;
-    let ids = request::changed_ids(&services.store).await.unwrap();
-    let read = request::load_changed(&services.store, &ids).await.unwrap();
+    let ids = requests::changed_ids(&services.store).await.unwrap();
+    let read = requests::load_changed(&services.store, &ids).await.unwrap();
     report(&services, &[]).await;
     store_one(&services, &event(("PROCESSING", 6))).await;
     let mut work = UnitOfWork::load_for_requests(&services, read).await.unwrap();

@@ -4,73 +4,24 @@ use std::collections::BTreeSet;
 
 use serde_json::json;
 
-use super::UnitOfWork;
+use super::{UnitOfWork, notifications};
 use crate::{
     SYSTEM, deadlines,
     matter::Matter,
     outbox::{self, OutboxEntry},
     partners,
+    repository::{
+        matters,
+        requests::{self, RequestChanges},
+    },
 };
-use control::reseal::reencrypt_text;
-use db::{Arg, Cells, Error, Rows, Tx};
+use db::{Error, Tx};
 use ledger::actor::Actor;
 use model::clock;
-use settings::keys::Keys;
 use versions::facts::alert::{self, Alert};
 
 /// The name of the alert rule for overdue matters.
 const OVERDUE: &str = "service-overdue";
-
-const SAVE: &str = "INSERT INTO service_matter (id, version, item, dept, division, person, system, state, partner, claim, opened_at, \
-     ended_at, yellow_on, due_on, escalated_at, score, auto, body) \
-     SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, value ->> 4, \
-     value ->> 5, value ->> 6, value ->> 7, value ->> 8, value ->> 9, \
-     CAST(value ->> 10 AS BIGINT), CAST(value ->> 11 AS BIGINT), value ->> 12, value ->> 13, \
-     CAST(value ->> 14 AS BIGINT), CAST(value ->> 15 AS BIGINT), CAST(value ->> 16 AS BIGINT), \
-     value ->> 17 FROM {rows} WHERE true \
-     ON CONFLICT (id) DO UPDATE SET version = excluded.version, item = excluded.item, dept = excluded.dept, division = excluded.division, \
-     person = excluded.person, system = excluded.system, state = excluded.state, partner = excluded.partner, claim = excluded.claim, \
-     opened_at = excluded.opened_at, ended_at = excluded.ended_at, yellow_on = excluded.yellow_on, due_on = excluded.due_on, \
-     escalated_at = excluded.escalated_at, score = excluded.score, auto = excluded.auto, body = excluded.body \
-     WHERE service_matter.version = excluded.version - 1";
-
-const UPDATE_LINKS: &str =
-    "UPDATE service_request SET matter = value ->> 1, link = value ->> 2 FROM {rows} WHERE object_id = value ->> 0";
-/// Marks requests as processed and stores their links.
-/// - A request that has changed since it was loaded stays flagged. A deletion changes only the status, so that is compared
-///   too.
-/// - The old matter ID is compared, because requests are loaded before matters, and matter versions do not reveal that
-///   another process linked the request in between.
-/// - Processed versions are removed from the status log, except the last. If they are already gone, another process has
-///   handled them.
-/// - `COALESCE` forces a lookup by primary key, because all new requests have the same flag and no matter.
-const MARK_PROCESSED: &str = "UPDATE service_request SET matter = value ->> 1, link = value ->> 2, \
-     first_at = CAST(value ->> 7 AS BIGINT), \
-     news = CASE WHEN event_id = value ->> 3 AND status = value ->> 4 THEN 0 ELSE news END, \
-     words = substr(words, length(value ->> 6) + 1) FROM {rows} WHERE object_id = value ->> 0 \
-     AND COALESCE(news = 1 AND matter = value ->> 5 AND substr(words, 1, length(value ->> 6)) = value ->> 6, FALSE)";
-/// Erases the applicant data of a finished matter's requests, unless an unprocessed change may need it. `+ 0` avoids the
-/// index on `news`.
-const ERASE_APPLICANTS: &str =
-    "UPDATE service_request SET named = 0, record = '' FROM {rows} WHERE object_id = value ->> 0 AND news + 0 = 0";
-/// Restores erased applicant data, unless a newer version has supplied a name since.
-const RESTORE_APPLICANTS: &str =
-    "UPDATE service_request SET named = 1, record = value ->> 1 FROM {rows} WHERE object_id = value ->> 0 AND named + 0 = 0";
-/// Flags requests for reprocessing. A score may arrive before the completion that it rates, and must be applied once that is
-/// known.
-const REPROCESS_SCORED: &str = "UPDATE service_request SET news = 1 FROM {rows} WHERE object_id = value ->> 0";
-
-/// Returns a matter's columns and its JSON body. Encrypted fields are re-encrypted, because key rotation does not change the
-/// version, and a matter loaded before a rotation must not write back old ciphertext.
-fn row(keys: &Keys, one: &Matter) -> impl Cells {
-    let body = serde_json::to_string(one).unwrap_or_default();
-    let body = reencrypt_text(keys, &body, &[]).unwrap_or(body);
-    (
-        (&one.id, one.version, &one.item, &one.dept, &one.division, &one.person),
-        (&one.system, &one.state, &one.partner, &one.claim, one.opened_at, one.ended_at),
-        (&one.yellow_on, &one.due_on, one.escalated_at, one.score, one.auto, body),
-    )
-}
 
 impl UnitOfWork<'_> {
     /// Assigns each accepted matter that has no partner yet to its department's partner.
@@ -97,7 +48,7 @@ impl UnitOfWork<'_> {
         let concerned: BTreeSet<String> = requests.map(|one| one.matter.clone()).collect();
         for id in concerned {
             let Some(matter) = self.matters.get(&id).filter(|matter| matter.is_open()) else { continue };
-            let applicant = outbox::applicant_hash(self, matter)?;
+            let applicant = notifications::applicant_hash(self, matter)?;
             self.matters.entry(id).and_modify(|matter| matter.applicant = applicant);
         }
         Ok(())
@@ -120,14 +71,11 @@ impl UnitOfWork<'_> {
         let restored = if changed.is_empty() { 0 } else { db::restored::last(&self.services.store).await?.unwrap_or_default() };
         let mut notifications: Vec<OutboxEntry> = Vec::new();
         for matter in &changed {
-            notifications.extend(outbox::entries_for_change(&self, self.before.get(&matter.id), matter, restored)?);
+            notifications.extend(notifications::entries_for_change(&self, self.before.get(&matter.id), matter, restored)?);
         }
         let mut tx = self.services.store.begin().await?;
-        if !changed.is_empty() {
-            let rows = Arg::rows(changed.iter().map(|one| row(&self.services.keys, one)));
-            if tx.execute(SAVE, &[rows]).await? != changed.len() as u64 {
-                return Err(Error::Conflict("another process has changed the service request".to_owned()));
-            }
+        if !changed.is_empty() && !matters::save(&mut tx, &self.services.keys, &changed).await? {
+            return Err(Error::Conflict("another process has changed the service request".to_owned()));
         }
         self.save_requests(&mut tx, &changed).await?;
         outbox::enqueue(&mut tx, &self.services.keys, &notifications).await?;
@@ -148,52 +96,35 @@ impl UnitOfWork<'_> {
             self.matters.get(id).is_some_and(|one| matches!(one.state.as_str(), "EVALUATED" | "NOT_ACCEPTED" | "WITHDRAWN"))
         };
         let ended: BTreeSet<&str> = changed.iter().map(|one| one.id.as_str()).filter(|id| has_ended(id)).collect();
-        let (mut processed, mut relinked, mut erased) = (Rows::default(), Rows::default(), Rows::default());
+        let (mut processed, mut changes) = (Vec::new(), RequestChanges::default());
         for (id, one) in &self.requests {
             if let Some(previous_matter) = self.processing.get(id) {
-                processed.push((
-                    (id, &one.matter, &one.link),
-                    (&one.event_id, &one.status, previous_matter, one.earlier_status_log(), one.first_at),
-                ));
+                processed.push((one, previous_matter.as_str()));
             } else if self.relinked.contains(id) {
-                relinked.push((id, &one.matter, &one.link));
+                changes.relinked.push(one);
             } else if !ended.contains(one.matter.as_str()) {
                 continue;
             }
             if has_ended(&one.matter) {
-                erased.push(id);
+                changes.erased.push(id);
             }
         }
-        if !processed.is_empty() && tx.execute(MARK_PROCESSED, &[processed.into()]).await? != self.processing.len() as u64 {
+        if !processed.is_empty() && requests::mark_processed(tx, &processed).await? != self.processing.len() as u64 {
             return Err(Error::Conflict("another process has already linked the request".to_owned()));
         }
-        let restored: Rows = self
-            .restored_applicants
-            .iter()
-            .filter_map(|id| self.requests.get(id))
-            .map(|one| (&one.object_id, &one.record))
-            .collect();
-        for (sql, rows) in [
-            (UPDATE_LINKS, relinked),
-            (RESTORE_APPLICANTS, restored),
-            (ERASE_APPLICANTS, erased),
-            (REPROCESS_SCORED, self.scored_requests(changed)),
-        ] {
-            if !rows.is_empty() {
-                tx.execute(sql, &[rows.into()]).await?;
-            }
-        }
-        Ok(())
+        changes.restored = self.restored_applicants.iter().filter_map(|id| self.requests.get(id)).collect();
+        changes.reprocessed = self.scored_requests(changed);
+        requests::apply_changes(tx, &changes).await
     }
 
     /// Returns the requests whose score was given after an ending that is only being reported now.
-    fn scored_requests(&self, changed: &[Matter]) -> Rows {
+    fn scored_requests(&self, changed: &[Matter]) -> Vec<&str> {
         let was_open = |one: &&Matter| self.before.get(&one.id).is_some_and(Matter::is_open);
-        let mut scored = Rows::default();
+        let mut scored = Vec::new();
         for matter in changed.iter().filter(was_open).filter(|one| matches!(one.state.as_str(), "COMPLETED" | "REJECTED")) {
             for one in self.requests_of(&matter.id) {
                 if one.status == "EVALUATED" && one.score > 0 && (self.is_undated || one.reported_at >= matter.ended_at) {
-                    scored.push(&one.object_id);
+                    scored.push(one.object_id.as_str());
                 }
             }
         }

@@ -1,10 +1,10 @@
 //! Moves requests that no longer belong to their matter into a new matter.
 
-use super::{
+use super::{are_stated, assign_request, id_of, one_names_other, sync_from_request};
+use crate::{
     SYSTEM,
-    link::{DERIVED, FIRST, MANUAL, STATED, are_stated, assign_request, id_of, one_names_other, sync_from_request},
     matter::Matter,
-    request::PlatformRequest,
+    request::{DERIVED, FIRST, MANUAL, PlatformRequest, STATED},
     state_sync,
     unit_of_work::UnitOfWork,
 };
