@@ -79,6 +79,27 @@ pub async fn lock_for_persons(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
     tx.put(format!("SELECT 1 FROM fact WHERE object_id IN ({LINKED_TO_PERSONS}) {LOCK_IN_ORDER}"), [persons.into()]).await
 }
 
+/// The content of a fact that is not deleted.
+pub struct CurrentBody {
+    pub encrypted_body: String,
+    pub sequence: i64,
+    pub at: i64,
+}
+
+/// Loads the current content of one fact, unless it is deleted.
+pub async fn current_body(store: &Store, object_id: &str) -> Result<Option<CurrentBody>, Error> {
+    let sql = "SELECT body, sequence, at FROM fact WHERE object_id = $1 AND deleted = 0";
+    let rows = store.read(sql, &[object_id.into()]).await?;
+    Ok(rows.first().map(|row| CurrentBody { encrypted_body: row.text(0), sequence: row.int(1), at: row.int(2) }))
+}
+
+/// Returns the IDs of a dataset's objects that are linked to a case. `case` is the keyed hash of its number.
+pub async fn objects_in_case(store: &Store, case: &str, dataset: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT f.object_id FROM fact_link k JOIN fact f ON f.object_id = k.object_id WHERE k.kind = 'case' AND k.value = $1 \
+               AND k.gone = 0 AND f.dataset = $2";
+    Ok(store.read(sql, &[case.into(), dataset.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
 /// Marks all facts linked to these persons, under any of their keys, for re-evaluation by the rules.
 ///
 /// # Errors

@@ -121,6 +121,43 @@ pub async fn with_higher_sequence(tx: &mut Tx, sequences: &BTreeMap<&str, i64>) 
     Ok(tx.read(sql, &[Arg::rows(sequences)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
+/// Returns the event ID of an object's latest version, which may be a repeat of the same content.
+pub async fn latest_event_id(store: &Store, object_id: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT event_id FROM fence WHERE object_id = $1";
+    Ok(store.read(sql, &[object_id.into()]).await?.first().map(|row| row.text(0)))
+}
+
+/// Returns whichever of the two forms of an object ID is stored.
+pub async fn known_object(store: &Store, hashed: &str, placed: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT object_id FROM fence WHERE object_id IN ($1, $2)";
+    Ok(store.read(sql, &[hashed.into(), placed.into()]).await?.first().map(|row| row.text(0)))
+}
+
+/// The latest or an earlier version of an object.
+pub struct ObjectVersion {
+    pub event_id: String,
+    pub sequence: i64,
+    /// The operation and content hash. Empty for an earlier version.
+    pub content_key: String,
+    pub is_latest: bool,
+}
+
+/// Returns all recorded versions of an object.
+pub async fn versions_of(store: &Store, object_id: &str) -> Result<Vec<ObjectVersion>, Error> {
+    let sql = "SELECT event_id, sequence, said, CAST(1 AS BIGINT) FROM fence WHERE object_id = $1 \
+               UNION ALL SELECT event_id, sequence, '', CAST(0 AS BIGINT) FROM object_past WHERE object_id = $1";
+    let rows = store.read(sql, &[object_id.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| ObjectVersion {
+            event_id: row.text(0),
+            sequence: row.int(1),
+            content_key: row.text(2),
+            is_latest: row.int(3) == 1,
+        })
+        .collect())
+}
+
 /// Copies the current versions of these objects to their history.
 pub async fn copy_current_to_history(tx: &mut Tx, objects: &BTreeSet<&str>) -> Result<(), Error> {
     let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT fence.object_id, fence.event_id, fence.sequence \
