@@ -189,6 +189,20 @@ impl Selection {
     }
 }
 
+/// Returns the receivers whose delivery of this event was discarded.
+pub async fn discarded_subscriptions(store: &Store, event_id: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT subscription FROM dead WHERE event_id = $1 AND COALESCE(stage = 'deliver' AND state = 'discarded', FALSE)";
+    Ok(store.read(sql, &[event_id.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns which of these dead letters have an error with this code.
+pub async fn with_error_code(store: &Store, ids: &[&str], code: errors::Code) -> Result<FxHashSet<String>, Error> {
+    let sql = "SELECT id, faults FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[json_ids(ids.iter().copied()).into()]).await?;
+    let code = code.to_string();
+    Ok(rows.iter().filter(|row| row.str(1).contains(&code)).map(|row| row.text(0)).collect())
+}
+
 /// Counts the dead letters of a selection that match the filter.
 pub async fn count(store: &Store, filter: &Filter, selection: Selection) -> Result<i64, Error> {
     let sql = format!("SELECT COUNT(*) FROM dead WHERE {} AND {}", filter.condition(), selection.condition());
