@@ -77,6 +77,32 @@ pub async fn count_routed(tx: &mut Tx, records: &[(&Event, Outcome)]) -> Result<
     tx.put(sql, [Arg::rows(rows)]).await
 }
 
+/// Returns whether a delivery of this occurrence was recorded before the router's own commit, which is still outstanding.
+pub async fn is_early(store: &Store, occurrence: &str) -> Result<bool, Error> {
+    let sql = "SELECT open FROM arrival WHERE occurrence = $1 AND state = 'early'";
+    Ok(!store.read(sql, &[occurrence.into()]).await?.is_empty())
+}
+
+/// Returns whether an occurrence has been counted.
+pub async fn is_counted(tx: &mut Tx, occurrence: &str) -> Result<bool, Error> {
+    let sql = "SELECT occurrence FROM arrival WHERE occurrence = $1 AND state <> 'early'";
+    Ok(!tx.read(sql, &[occurrence.into()]).await?.is_empty())
+}
+
+/// Links an event to these persons through the same source records as the event `like`.
+pub async fn copy_source_records(tx: &mut Tx, persons: &[impl db::Cells], event_id: &str, like: &str) -> Result<(), Error> {
+    let sql = "UPDATE person_event SET records = COALESCE((SELECT w.records FROM person_event w \
+               WHERE w.person_key = person_event.person_key AND w.event_id = $3), records) \
+               WHERE event_id = $2 AND person_key IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[Arg::rows(persons), event_id.into(), like.into()]).await.map(drop)
+}
+
+/// Records that a pushed occurrence has been counted. Returns false if it already was.
+pub async fn mark_push_counted(tx: &mut Tx, occurrence: &Occurrence) -> Result<bool, Error> {
+    let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
+    Ok(tx.execute(sql, &[json!([[occurrence]]).to_string().into(), model::clock::millis().into()]).await? > 0)
+}
+
 /// Counts events that the hub published itself, each with its number of receivers. They must be unique and sorted by occurrence.
 pub(crate) async fn count_internal(tx: &mut Tx, events: &[(&Event, usize)]) -> Result<(), Error> {
     let rows: Value = events

@@ -56,6 +56,11 @@ pub(crate) async fn delete_rows_through(tx: &mut Tx, chain: &str, seq: i64) -> R
     tx.put("DELETE FROM ledger WHERE chain = $1 AND seq <= $2", [chain.into(), seq.into()]).await
 }
 
+/// Locks a chain's head at once, until the transaction ends.
+pub async fn lock_chain(tx: &mut Tx, chain: &str) -> Result<(), Error> {
+    tx.execute("UPDATE ledger_head SET seq = seq WHERE chain = $1", &[chain.into()]).await.map(drop)
+}
+
 /// Returns the unpacked rows of these events.
 pub(crate) async fn rows_of_events(store: &Store, events: &BTreeSet<String>) -> Result<Vec<LedgerRow>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {{rows}})");

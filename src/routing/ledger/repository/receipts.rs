@@ -32,6 +32,30 @@ pub(crate) async fn any_during(store: &Store, subscription: &str, from: i64, to:
     Ok(!store.read(sql, &[subscription.into(), from.into(), to.into()]).await?.is_empty())
 }
 
+/// Inserts a receiver's receipts, given as delivery IDs with their acknowledgements.
+pub async fn insert<'a>(
+    tx: &mut Tx,
+    subscription: &str,
+    at: i64,
+    receipts: impl Iterator<Item = (&'a DeliveryId, Option<&'a str>)>,
+) -> Result<(), Error> {
+    let sql = "INSERT INTO receipt (delivery_id, subscription, at, receipt) SELECT value ->> 0, $2, $3, value ->> 1 FROM {rows}";
+    tx.put(sql, [Arg::rows(receipts), subscription.into(), at.into()]).await
+}
+
+/// Returns the partner that a delivery's receipt belongs to.
+pub async fn receipt_subscription(store: &Store, delivery_id: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT subscription FROM receipt WHERE delivery_id = $1";
+    Ok(store.read(sql, &[delivery_id.into()]).await?.first().map(|row| row.text(0)))
+}
+
+/// Returns the time and the receipt of each of these deliveries that has one.
+pub async fn of_deliveries(store: &Store, deliveries: &[String]) -> Result<BTreeMap<String, (i64, String)>, Error> {
+    let rows: Value = deliveries.iter().map(|id| json!({ "d": id })).collect();
+    let sql = "SELECT r.delivery_id, r.at, r.receipt FROM {rows} JOIN receipt r ON r.delivery_id = value ->> 'd'";
+    Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| (row.text(0), (row.int(1), row.text(2)))).collect())
+}
+
 /// Returns the time of the last of a receiver's first few thousand receipts in `[from, to)`.
 pub(crate) async fn last_time_of_slice(store: &Store, subscription: &str, from: i64, to: i64) -> Result<Option<i64>, Error> {
     let sql = "SELECT CAST(MAX(at) AS TEXT) FROM (SELECT at FROM receipt WHERE subscription = $1 AND at < $2 \
