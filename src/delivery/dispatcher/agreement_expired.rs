@@ -13,7 +13,6 @@ use super::{
     worker::Worker,
 };
 use db::{Error, Store};
-use dead_letters::json_ids;
 use ledger::receipt;
 use model::{agreements::partner::Transport, clock};
 
@@ -39,8 +38,8 @@ impl Worker {
         }
         let ids: Vec<&str> = items.iter().map(|item| item.delivery.id.as_str()).collect();
         let attempts = Box::pin(earlier_attempts(&self.store, &ids)).await?;
-        let dead_letter_ids = json_ids(items.iter().filter_map(|item| Some(item.dead_letter.as_ref()?.id.as_str())));
-        let unconfirmed_ids = Box::pin(unconfirmed_dead_letters(&self.store, dead_letter_ids)).await?;
+        let dead_letter_ids: Vec<&str> = items.iter().filter_map(|item| Some(item.dead_letter.as_ref()?.id.as_str())).collect();
+        let unconfirmed_ids = Box::pin(unconfirmed_dead_letters(&self.store, &dead_letter_ids)).await?;
         let mut held = FxHashSet::default();
         for (index, item) in items.iter_mut().enumerate().filter(|(_, item)| matches!(item.state, ItemState::Due)) {
             let (attempt, key) = (attempts.get(item.delivery.id.as_str()), &item.delivery.event.partitionkey);
@@ -70,8 +69,8 @@ impl Worker {
 
 /// Returns which of these dead letters are marked as possibly delivered. The bus treats their replay as a first attempt, so
 /// its redelivery flag does not show this.
-async fn unconfirmed_dead_letters(store: &Store, ids: String) -> Result<FxHashSet<String>, Error> {
-    repository::foreign::with_code(store, ids, &UNCONFIRMED.to_string()).await
+async fn unconfirmed_dead_letters(store: &Store, ids: &[&str]) -> Result<FxHashSet<String>, Error> {
+    dead_letters::repository::with_error_code(store, ids, UNCONFIRMED).await
 }
 
 /// Looks up earlier attempts in the lake, file and mailbox tables. Maps each delivery id to the receipt that a retry would

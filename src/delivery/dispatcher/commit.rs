@@ -7,7 +7,7 @@ use super::{
     repository, unconfirmed,
     worker::Worker,
 };
-use db::{Arg, Error, Tx};
+use db::{Error, Tx};
 use dead_letters::{
     DeadLetter, State,
     hold::KeyedDeadLetter,
@@ -98,8 +98,8 @@ impl Worker {
         if delivered.is_empty() {
             return Ok(Vec::new());
         }
-        let rows = Arg::rows(delivered.iter().map(|item| (&item.delivery.id, item.receipt())));
-        repository::foreign::insert_receipts(tx, rows, self.subscription.as_str(), at).await?;
+        let receipts = delivered.iter().map(|item| (&item.delivery.id, item.receipt()));
+        ledger::repository::receipts::insert(tx, self.subscription.as_str(), at, receipts).await?;
         self.store_copies(tx, &delivered).await?;
         Ok(delivered.iter().map(|item| (&*item.delivery.event, (-1, 0))).collect())
     }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -95,7 +95,11 @@ impl Handler for Session<'_> {
 
 impl Worker {
     /// Runs until cancelled, and recreates the consumer after a failure or panic.
-    pub async fn run(self, cancel: CancellationToken) {
+    pub fn run(self, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(self.run_until_cancelled(cancel))
+    }
+
+    async fn run_until_cancelled(self, cancel: CancellationToken) {
         metrics::circuit(&self.lane);
         while !cancel.is_cancelled() {
             if self.is_paused() {

@@ -2,7 +2,7 @@
 
 use bus::{Bus, Confirm, Message};
 use db::{Error, Store};
-use ledger::source_counts;
+use ledger::{arrival, source_counts};
 use model::event::Event;
 use settings::keys::Keys;
 
@@ -15,8 +15,7 @@ pub async fn submit_request(bus: &dyn Bus, store: &Store, keys: &Keys, event: &E
         return Err(Error::Unreachable("the message bus did not confirm the request".to_owned()));
     }
     let mut tx = store.begin().await?;
-    let inserted = crate::repository::foreign::count_push(&mut tx, event.occurrence.as_str()).await?;
-    if inserted > 0 {
+    if arrival::mark_push_counted(&mut tx, &event.occurrence).await? {
         source_counts::count_and_save(&mut tx, keys, std::slice::from_ref(event)).await?;
     }
     tx.commit().await

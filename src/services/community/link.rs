@@ -243,7 +243,7 @@ fn gives_way(work: &UnitOfWork<'_>, older: &Matter, younger: &Matter) -> bool {
 /// Opens a matter for a request.
 fn open(work: &mut UnitOfWork<'_>, request: &PlatformRequest, by: &str) {
     let id = id_of(&request.object_id, "");
-    let mut matter = Matter::new(id, &request.request_no, &request.item, (&request.division, &request.person), request.first_at);
+    let mut matter = Matter::new(id, &request.request_no, &request.item, &request.division, &request.person, request.first_at);
     matter.claim = next_free_claim(work, &matter);
     matter.record_step("open", by, request.first_at, String::new());
     assign_request(work, &request.object_id, &matter.id, FIRST);

@@ -81,7 +81,7 @@ pub struct Matter {
 
 impl Matter {
     /// Creates a matter in the state `SUBMITTED` for a service item.
-    pub fn new(id: String, number: &str, item: &str, (division, person): (&str, &str), at: i64) -> Self {
+    pub fn new(id: String, number: &str, item: &str, division: &str, person: &str, at: i64) -> Self {
         let known = items::item(item).filter(|_| items::becomes_case(item));
         Self {
             id,

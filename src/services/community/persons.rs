@@ -7,6 +7,7 @@ use serde_json::Value;
 use crate::repository::requests::{self, RestoredCase, VersionKey};
 use db::{Error, Store, sealed};
 use settings::keys::Keys;
+use versions::repository::facts;
 
 /// Applies the person merges and splits since `since` to requests and cases. Idempotent.
 ///
@@ -27,9 +28,9 @@ async fn cases(store: &Store, keys: &Keys, since: i64) -> Result<(), Error> {
             continue;
         }
         // The case may have advanced while it belonged to another citizen.
-        let Some(fact) = crate::repository::foreign::current_fact(store, &case.object_id).await? else { continue };
+        let Some(fact) = facts::current_body(store, &case.object_id).await? else { continue };
         // A case that cannot be decrypted waits for its next record and does not block the others.
-        let body = sealed::json::<Value>(keys, &fact.body).unwrap_or_default();
+        let body = sealed::json::<Value>(keys, &fact.encrypted_body).unwrap_or_default();
         if let Some(status) = body["status"].as_str() {
             restored.push(RestoredCase { case, status: status.to_owned(), sequence: fact.sequence, at: fact.at });
         }

@@ -37,7 +37,7 @@ fn keys() -> Keys {
 }
 
 fn dispatched(item: &str) -> Matter {
-    let mut matter = Matter::new("sm_1".to_owned(), "SQ1", item, ("220105004001", "p1"), at(3, 9));
+    let mut matter = Matter::new("sm_1".to_owned(), "SQ1", item, "220105004001", "p1", at(3, 9));
     matter.enter("follow", "ACCEPTED", "platform-community", at(3, 9), String::new());
     matter.partner = "dept-hrss".to_owned();
     matter.enter("dispatch", "DISPATCHED", "hub", at(3, 9), String::new());
@@ -200,7 +200,7 @@ fn platform_statuses_apply_until_the_department_reports() {
         assert_eq!(follow(&mut matter, status), "PROCESSING", "{status}");
     }
     // One platform declines and the other has accepted.
-    let mut matter = Matter::new("sm_2".to_owned(), "SQ2", "02001", ("220105004001", "p1"), at(3, 9));
+    let mut matter = Matter::new("sm_2".to_owned(), "SQ2", "02001", "220105004001", "p1", at(3, 9));
     let (refused, accepted) = (request("NOT_ACCEPTED", 9), request("ACCEPTED", 10));
     state_sync::apply_request_version(&mut matter, &refused, &[&refused, &accepted], "platform-hall");
     assert_eq!(matter.state, "SUBMITTED");
@@ -420,7 +420,7 @@ async fn a_case_that_grants_nothing_new_matches_no_matter() {
     for (index, ((item, system, begun, rule, status, matches), amount)) in cases.enumerate() {
         let person = format!("p{index}");
         let mut work = UnitOfWork::of(&services, &[]).await.unwrap();
-        work.matters.insert(person.clone(), Matter::new(person.clone(), "SQ1", item, ("220171001001", &person), at(3, 9)));
+        work.matters.insert(person.clone(), Matter::new(person.clone(), "SQ1", item, "220171001001", &person, at(3, 9)));
         work.save().await.unwrap();
         let (dataset, kind) = if begun.contains('-') { ("assistance-case", "") } else { ("welfare-entitlement", "SENIOR") };
         let record = serde_json::json!({ "applicant_key": person, "apply_date": begun, "status": status,
@@ -459,7 +459,7 @@ async fn results_and_notes_survive_key_rotation() {
     let old = test_services(dir.path()).await;
     let mut work = UnitOfWork::of(&old, &[]).await.unwrap();
     for id in ["resting", "busy"] {
-        let mut matter = Matter::new(id.to_owned(), id, "02001", ("220171001001", id), at(3, 9));
+        let mut matter = Matter::new(id.to_owned(), id, "02001", "220171001001", id, at(3, 9));
         matter.result = old.keys.seal(br#"{"decision":"yes"}"#);
         matter.record_step("progress", "an \"office\"", at(4, 9), old.keys.seal(b"why"));
         work.matters.insert(id.to_owned(), matter);

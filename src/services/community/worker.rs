@@ -93,7 +93,8 @@ pub(super) async fn last_ran(store: &Store) -> Result<i64, Error> {
     Ok(sent.map_or(now, |at| at.min(now)))
 }
 
-/// Runs one pass over changed requests, changed cases and pending notifications. Returns the number processed.
+/// Processes one page each of changed requests, changed cases and due notifications.
+/// Returns the number processed.
 ///
 /// # Errors
 /// The database or the bus failed, or another process got there first. Completed work is kept.

@@ -188,7 +188,7 @@ pub(super) async fn compare_version(
     let deliveries: Vec<String> = version.to.iter().map(Recipient::delivery).collect();
     let copies = versions::copies(disputes, &deliveries).await?;
     let receipts = versions::receipts(&disputes.store, &deliveries).await?;
-    let discarded = crate::foreign::discarded_subscriptions(&disputes.store, &version.event_id).await?;
+    let discarded = dead_letters::repository::discarded_subscriptions(&disputes.store, &version.event_id).await?;
     let (mut same, mut pending) = (false, false);
     for to in &version.to {
         let Some(form) = form(agreements, to, field.pointer) else { continue };

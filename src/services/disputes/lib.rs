@@ -4,7 +4,7 @@
 //! A dispute moves through `opened` -> `sent` -> `answered` -> `closed`. While `sent`, it is in the queue of the owning
 //! system's office, with a deadline in working days. The answer is either a corrected record, ingested like any other, or a
 //! rejection with a reason. The router delivers the corrected record to all partners whose agreements cover it, and [`worker`]
-//! tracks the receipts. Partners that got the wrong value but may not get the corrected record are told to delete it
+//! tracks the receipts. Partners that got the wrong value but may not get the corrected record are asked to delete it
 //! ([`withdraw`]).
 //!
 //! The hub does not keep records, so it compares keyed hashes of the values that it sent ([`compare`]). Each step commits
@@ -18,7 +18,6 @@ use model::event::stored_id;
 pub mod answer;
 mod backoff;
 mod compare;
-mod foreign;
 pub mod list;
 mod newer_version;
 pub mod open;

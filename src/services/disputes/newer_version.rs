@@ -11,6 +11,7 @@ use super::{
     storage::entry,
     versions::{self, Recipient, Version},
 };
+use ::versions::repository::objects;
 use db::Error;
 use ledger::Kind;
 use model::agreements::Agreements;
@@ -41,7 +42,7 @@ pub(super) async fn check_for_correction(
     agreements: &Agreements,
     dispute: &Dispute,
 ) -> Result<NewerVersionCheck, Error> {
-    let last = crate::foreign::latest_event_id(&disputes.store, &dispute.object_id).await?.unwrap_or_default();
+    let last = objects::latest_event_id(&disputes.store, &dispute.object_id).await?.unwrap_or_default();
     let mut versions = versions::with_withdrawals(&disputes.store, &dispute.object_id, None).await?;
     let Some(fix) = versions.pop().filter(|newest| newest.event_id != dispute.event_id) else {
         return Ok(NewerVersionCheck::Nothing(last));

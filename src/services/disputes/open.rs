@@ -10,7 +10,7 @@ use super::{
     storage::{About, MAX_ATTEMPTS, entry, failed},
     versions::{self, Recipient, Version},
 };
-use ::versions::latest;
+use ::versions::{latest, repository::objects};
 use db::Error;
 use errors::Fault;
 use ledger::Kind;
@@ -53,7 +53,7 @@ impl DisputedObject {
             Some((event, _)) => object_of(event, source, dataschema, subject),
             None => {
                 let [hashed, placed] = objects_of(source, dataschema, subject);
-                crate::foreign::known_object(&disputes.store, &hashed, &placed).await.map_err(failed)?.unwrap_or(hashed)
+                objects::known_object(&disputes.store, &hashed, &placed).await.map_err(failed)?.unwrap_or(hashed)
             }
         };
         Ok(Self {
@@ -189,7 +189,7 @@ async fn find(
                 let object = DisputedObject::find(disputes, &copy.source, &schema, &subject, event).await?;
                 return Ok(DisputedObject { delivered_id: Some(copy.delivered_id().to_string()), ..object });
             }
-            let receiver = crate::foreign::receipt_subscription(&disputes.store, id).await.map_err(failed)?;
+            let receiver = ledger::repository::receipts::receipt_subscription(&disputes.store, id).await.map_err(failed)?;
             let was_delivered =
                 receiver.is_some_and(|receiver| matches!(disputant, Disputant::Office) || receiver == disputant.as_str());
             if was_delivered && copies.is_empty() {

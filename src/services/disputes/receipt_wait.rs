@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use super::{DisputeStore, DisputeTarget, NOT_RECEIVED, RECEIPT_PENDING, repository, storage::failed, versions};
 use db::Error;
 use errors::Fault;
+use ledger::repository::{arrival, receipts};
 use model::{
     clock,
     event::{DeliveryId, Occurrence, SubscriptionId, object_of},
@@ -82,9 +83,9 @@ async fn resolve_delivery(disputes: &DisputeStore, partner: &str, target: &Dispu
 
 async fn is_receipt_pending(disputes: &DisputeStore, partner: &str, reference: &DeliveryRef) -> Result<bool, Error> {
     let (store, delivery) = (&disputes.store, reference.delivery.as_str());
-    if crate::foreign::receipt_subscription(store, delivery).await?.is_some_and(|receiver| receiver == partner) {
+    if receipts::receipt_subscription(store, delivery).await?.is_some_and(|receiver| receiver == partner) {
         let Some(copy) = versions::copies(disputes, &[delivery.to_owned()]).await?.remove(delivery) else { return Ok(false) };
-        return crate::foreign::is_early(store, copy.occurrence.as_str()).await;
+        return arrival::is_early(store, copy.occurrence.as_str()).await;
     }
     let since = clock::millis() - MAILBOX_RECEIPT_WINDOW_MS;
     Ok(dispatcher::repository::mailbox::was_appended_since(store, partner, delivery, since).await?

@@ -11,7 +11,7 @@ use ledger::{
     receipt::{self, Receipt},
 };
 use model::event::{DeliveryId, Event, EventId, Occurrence, SubscriptionId, id::first_version, objects_of};
-use versions::copies::DeliveryTable;
+use versions::{copies::DeliveryTable, repository::objects};
 
 /// A partner to which a version was routed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -75,7 +75,7 @@ pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(
         one.newest |= newest;
         one.deleted |= content_key.starts_with("delete:");
     };
-    for stored in crate::foreign::versions_of(store, object).await? {
+    for stored in objects::versions_of(store, object).await? {
         add(stored.event_id, stored.sequence, &stored.content_key, stored.is_latest);
     }
     if let Some((event, sequence)) = also {
@@ -116,7 +116,7 @@ pub(super) async fn resolve_schema(
     let first = first_version(dataschema).into_owned();
     if first != dataschema {
         for object in objects_of(source, dataschema, subject) {
-            let versions = crate::foreign::versions_of(store, &object).await?;
+            let versions = objects::versions_of(store, &object).await?;
             if versions.iter().any(|version| event.is_none_or(|event| version.event_id == event)) {
                 return Ok(dataschema.to_owned());
             }
@@ -158,7 +158,7 @@ pub(super) async fn copies(disputes: &DisputeStore, deliveries: &[String]) -> Re
 
 /// Returns the receipt time and receipt of each of these deliveries that has one.
 pub(super) async fn receipts(store: &Store, deliveries: &[String]) -> Result<BTreeMap<String, (i64, String)>, Error> {
-    crate::foreign::receipts(store, deliveries).await
+    ledger::repository::receipts::of_deliveries(store, deliveries).await
 }
 
 /// Like [`receipts`], but from the ledger entries of these versions, because the database expires receipts. The ledger is

@@ -14,7 +14,7 @@ use db::Error;
 use errors::Fault;
 use identity::index::reassign::current_keys;
 use ledger::{
-    Kind,
+    Kind, arrival,
     internal_events::{self, InternalEvent},
 };
 use model::{
@@ -174,7 +174,7 @@ async fn record_sent(
     let persons = current_keys::filed_under(&disputes.store, &to.wrong_event, &persons).await?;
     let mut tx = disputes.store.begin().await?;
     if !repository::mark_withdrawal_sent(&mut tx, &dispute.id, to, delivery).await?
-        || crate::foreign::is_counted(&mut tx, copy.occurrence.as_str()).await?
+        || arrival::is_counted(&mut tx, copy.occurrence.as_str()).await?
     {
         // Another process has already counted it.
         return Ok(());
@@ -184,7 +184,7 @@ async fn record_sent(
     internal_events::count(&mut tx, &[InternalEvent { event: copy, receivers: vec![&to.subscription], persons: persons_named }])
         .await?;
     // Link both events through the same source records, so that splitting a person moves them together.
-    crate::foreign::copy_source_records(&mut tx, &persons, copy.id.as_str(), &to.wrong_event).await?;
+    arrival::copy_source_records(&mut tx, &persons, copy.id.as_str(), &to.wrong_event).await?;
     let body = json!({ "occurrence": copy.occurrence, "to": [[to.subscription, to.agreement, to.purpose]], "persons": persons,
         "dispute": dispute.id, "withdraws": to.wrong_event, "division": copy.division });
     let row = entry(Kind::Received, dispute.filed_under(copy.id.as_str()), body);

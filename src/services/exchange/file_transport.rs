@@ -178,18 +178,18 @@ impl DropBox for FileTransport {
         }
     }
 
-    fn look_again(&self) {
+    fn rescan_now(&self) {
         if let FolderLocation::Server { last_listed, .. } = &self.location {
             *last_listed.lock().unwrap_or_else(PoisonError::into_inner) = None;
         }
     }
 
-    fn pass_over(&self, name: &str) {
+    fn skip_for_now(&self, name: &str) {
         self.inbox.lock().unwrap_or_else(PoisonError::into_inner).skip_for_now(name, clock::system_now().unix_timestamp());
     }
 
-    fn is_at_rest(&self, name: &str) -> bool {
-        self.inbox.lock().unwrap_or_else(PoisonError::into_inner).is_at_rest(name)
+    fn is_stable(&self, name: &str) -> bool {
+        self.inbox.lock().unwrap_or_else(PoisonError::into_inner).is_stable(name)
     }
 
     async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault> {

@@ -11,6 +11,7 @@ use std::{
 
 use async_trait::async_trait;
 use base64::{Engine, engine::general_purpose::STANDARD};
+use futures_util::future::BoxFuture;
 use secrecy::SecretString;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -52,7 +53,7 @@ pub fn public_key(keys: &Keys, partner: &str) -> String {
 }
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Maximum pause between two housekeeping passes over all open requests.
+/// Maximum pause between two housekeeping passes, each of which covers all open requests.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum time that deadline enforcement waits at startup for the first scan of all folders. A hanging server takes a minute
 /// per file.
@@ -104,8 +105,8 @@ pub fn provider_at_url(keys: &Keys, partner: &Partner) -> Result<Option<Arc<dyn 
 
 /// Runs the exchange until cancelled. Each provider has its own lane, so a slow one delays only its own queries. Housekeeping
 /// runs alongside the lanes.
-pub async fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken) {
-    Box::pin(run_within(hub, providers, FIRST_SCAN_TIMEOUT, cancel)).await;
+pub fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(run_within(hub, providers, FIRST_SCAN_TIMEOUT, cancel))
 }
 
 async fn run_within(hub: Arc<Hub>, providers: Providers, scan_timeout: Duration, cancel: CancellationToken) {
@@ -169,7 +170,7 @@ async fn lane(
         // After a failed first pass, the folder's files may still be unread.
         let first_pass_failed = result.is_err() && !scanned.is_cancelled();
         if let Some(folder) = provider.as_ref().and_then(|provider| provider.folder()).filter(|_| first_pass_failed) {
-            folder.look_again();
+            folder.rescan_now();
             scan_guard.disarm();
         } else {
             drop(scan_guard);
@@ -285,13 +286,13 @@ mod tests {
             Ok(Vec::from_iter(is_due.then(|| "JLHD_CITIC_20170703_0001.RSP".to_owned())))
         }
 
-        fn look_again(&self) {
+        fn rescan_now(&self) {
             if let Some(is_due) = &self.2 {
                 is_due.store(true, Ordering::SeqCst);
             }
         }
 
-        fn is_at_rest(&self, _: &str) -> bool {
+        fn is_stable(&self, _: &str) -> bool {
             true
         }
 

@@ -39,7 +39,7 @@ use verification::{
     Subject,
     authorisation::{self, RequestedScope},
 };
-use versions::latest;
+use versions::{latest, repository::facts};
 
 /// Default number of records per response.
 const DEFAULT_LIMIT: usize = 100;
@@ -232,10 +232,7 @@ impl<'h> LookupService<'h> {
             objects.extend(self.hub.objects(&system, dataset, &subject));
         }
         let case = KeyedHash::new(&self.hub.keys.hmac).hex(&number)[..32].to_owned();
-        let sql = "SELECT f.object_id FROM fact_link k JOIN fact f ON f.object_id = k.object_id WHERE k.kind = 'case' AND k.value = $1 \
-                   AND k.gone = 0 AND f.dataset = $2";
-        let linked = self.hub.store.read(sql, &[case.into(), dataset.into()]).await?;
-        objects.extend(linked.iter().map(|row| row.text(0)));
+        objects.extend(facts::objects_in_case(&self.hub.store, &case, dataset).await?);
         Ok(objects)
     }
 

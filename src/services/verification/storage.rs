@@ -35,7 +35,7 @@ impl VerificationStore {
     /// A transaction that will call [`Self::append_to_ledger`] must take this lock before it changes a query, or a request that
     /// has queries. The opposite order can deadlock.
     pub async fn lock_ledger(&self, tx: &mut Tx) -> Result<(), Error> {
-        tx.execute("UPDATE ledger_head SET seq = seq WHERE chain = $1", &[CHAIN.into()]).await.map(drop)
+        ledger::repository::chains::lock_chain(tx, CHAIN).await
     }
 
     /// Serializes and encrypts personal data for storage.

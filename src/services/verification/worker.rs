@@ -36,7 +36,7 @@ const IN_FLIGHT: usize = 32;
 /// A query that has waited this long behind slow calls is checked again before it is sent.
 const RECHECK_AFTER: Duration = Duration::from_secs(1);
 
-/// Counts of the work done in one pass over all providers.
+/// Counts of the work done in one pass, for all providers.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct PassSummary {
     pub sent: usize,

@@ -1,5 +1,4 @@
 //! Data access of the dispatcher: mailboxes, and the records of delivery attempts.
 
 pub mod deliveries;
-pub(crate) mod foreign;
 pub mod mailbox;

@@ -106,12 +106,12 @@ impl FileTarget {
         let Some(bytes) = self.files.read(file).await? else { return Ok(()) };
         let digest = crypto::signature::digest::sha256_hex(&bytes);
         if leftovers.unusable.get(file) == Some(&digest) {
-            self.files.pass_over(file);
+            self.files.skip_for_now(file);
             return Ok(());
         }
         let response = match self.parse_response(&name, &extension, &bytes) {
             Ok(response) => response,
-            Err(_) if !self.files.is_at_rest(file) => return Ok(()),
+            Err(_) if !self.files.is_stable(file) => return Ok(()),
             Err(fault) => {
                 tracing::error!(subscription = %self.partner, code = %fault.code, file = stem.as_str(), reason = %fault, "a partner's response file is invalid");
                 leftovers.unusable.insert(file.to_owned(), digest);

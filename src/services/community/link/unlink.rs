@@ -113,7 +113,7 @@ pub(super) fn move_to_new_matter(
     }
     let id = id_of(&request.object_id, &format!("{}/{version}", request.matter));
     let mut matter =
-        Matter::new(id.clone(), &request.request_no, &request.item, (&request.division, &request.person), request.first_at);
+        Matter::new(id.clone(), &request.request_no, &request.item, &request.division, &request.person, request.first_at);
     matter.apart = i64::from(link == MANUAL);
     matter.record_step("open", by, clock::millis(), note);
     state_sync::apply_request_version(&mut matter, request, &[request], &work.platform(request));

@@ -1,6 +1,5 @@
 //! Data access of community services.
 
-pub(crate) mod foreign;
 pub(crate) mod matters;
 pub(crate) mod requests;
 

@@ -114,7 +114,7 @@ fn suspended_days_count_once_and_only_after_acceptance() {
     for same in [[(5, 12), (5, 12)], [(5, 10), (7, 12)], [(10, 12), (5, 10)]] {
         assert_eq!(due_after(&same), due_after(&[(5, 12)]), "{same:?}");
     }
-    let mut late = Matter::new("sm_1".to_owned(), "SQ1", "02004", ("220105004001", "p1"), at(3, 9));
+    let mut late = Matter::new("sm_1".to_owned(), "SQ1", "02004", "220105004001", "p1", at(3, 9));
     late.enter("follow", "ACCEPTED", "platform-community", at(20, 9), String::new());
     let due_on = late.due_on.clone();
     late.enter("suspend", "SUSPENDED", "dept-hrss", at(4, 9), String::new());

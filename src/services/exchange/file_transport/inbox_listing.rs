@@ -79,7 +79,7 @@ impl InboxListing {
         }
     }
 
-    pub(super) fn is_at_rest(&self, name: &str) -> bool {
+    pub(super) fn is_stable(&self, name: &str) -> bool {
         self.files.get(name).is_none_or(|file| file.at_rest)
     }
 
@@ -112,7 +112,7 @@ mod tests {
         for (now, stamp, at_rest) in [(100, (1, 100), false), (130, (2, 10), false), (131, (2, 10), false), (135, (2, 10), true)]
         {
             inbox.update_listing(one("a.RSP", stamp), now);
-            assert_eq!(inbox.is_at_rest("a.RSP"), at_rest, "{now}");
+            assert_eq!(inbox.is_stable("a.RSP"), at_rest, "{now}");
         }
     }
 
@@ -122,7 +122,7 @@ mod tests {
         let mut inbox = InboxListing::default();
         for (now, name, at_rest) in [(100, "old.RSP", true), (101, "new.RSP", false), (106, "new.RSP", true)] {
             inbox.update_listing(one(name, (1, 10)), now);
-            assert_eq!(inbox.is_at_rest(name), at_rest, "{now}");
+            assert_eq!(inbox.is_stable(name), at_rest, "{now}");
         }
     }
 

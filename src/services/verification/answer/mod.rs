@@ -1,7 +1,7 @@
 //! Accepts providers' answers to asset verification queries. An answer must parse completely ([`parse`]), match a query and
 //! concern the requested person.
 //!
-//! After a rejected answer, the query stays open until its deadline and the provider is told why ([`refusal`]). A provider
+//! After a rejected answer, the query stays open until its deadline and the provider is notified ([`refusal`]). A provider
 //! may correct an answer: the newest counts, the previous answer is kept, and the next report mentions the correction.
 
 mod classify;
@@ -99,7 +99,7 @@ impl Answer {
     /// Returns whether two answers have the same content, ignoring time, query number and order.
     pub fn agrees(&self, other: &Self) -> bool {
         let (one, another) = (self.without_fingerprints(), other.without_fingerprints());
-        // Answers stored by an earlier release have only the last digits of numbers.
+        // Answers stored in format 1 have only the last digits of numbers.
         let (one, another) = if one == *self || another == *other { (&one, &another) } else { (self, other) };
         one.outcome == another.outcome && has_same(&one.answers, &another.answers) && has_same(&one.items, &another.items)
     }

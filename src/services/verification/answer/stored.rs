@@ -11,11 +11,11 @@ use db::Error;
 
 /// Decrypts and normalizes a stored answer. `kinds` are the data kinds of its request.
 pub(crate) fn open(verifications: &VerificationStore, sealed: &str, kinds: &Value) -> Result<Answer, Error> {
-    verifications.open(sealed).map(|answer| normalize_legacy(answer, kinds))
+    verifications.open(sealed).map(|answer| normalize_format_1(answer, kinds))
 }
 
 /// Normalizes an answer. Accounts that the current parser rejects stay as they were stored.
-fn normalize_legacy(mut answer: Answer, kinds: &Value) -> Answer {
+fn normalize_format_1(mut answer: Answer, kinds: &Value) -> Answer {
     let has_wealth = parse::is_asked(kinds, "WEALTH");
     for stored in &mut answer.answers {
         let Ok(current) = parse::account(&json!(stored.without_fingerprints()), 0) else { continue };
@@ -49,7 +49,7 @@ mod tests {
 
     /// A joint account must count once, even if its owners' answers arrived before and after the upgrade.
     #[test]
-    fn a_legacy_answer_normalizes_to_the_current_format() {
+    fn a_format_1_answer_normalizes_to_the_current_format() {
         let kinds = json!(["DEPOSIT", "WEALTH"]);
         for (outcome, account) in [
             ("FOUND", json!({ "account_no": "4567", "account_type": "01", "balance": "5.00", "joint": true })),
@@ -60,7 +60,7 @@ mod tests {
         ] {
             let raw = raw_answer(outcome, &account);
             assert_eq!(
-                normalize_legacy(serde_json::from_value(raw.clone()).unwrap(), &kinds),
+                normalize_format_1(serde_json::from_value(raw.clone()).unwrap(), &kinds),
                 accepted(&raw, &kinds),
                 "{account}"
             );
@@ -72,9 +72,9 @@ mod tests {
         let product = json!({ "account_no": "6228 567", "account_type": "4", "balance": "5.00", "wealth_value": "7.00" });
         for kinds in [json!(["DEPOSIT"]), json!(["WEALTH"]), json!(["DEPOSIT", "WEALTH"])] {
             let current = accepted(&raw_answer("FOUND", &product), &kinds);
-            assert_eq!(normalize_legacy(current.clone(), &kinds), current, "{kinds}");
+            assert_eq!(normalize_format_1(current.clone(), &kinds), current, "{kinds}");
         }
         let odd: Answer = serde_json::from_value(raw_answer("NONE", &json!({ "account_type": "A", "balance": "5.00" }))).unwrap();
-        assert_eq!(normalize_legacy(odd.clone(), &json!(["DEPOSIT"])), odd);
+        assert_eq!(normalize_format_1(odd.clone(), &json!(["DEPOSIT"])), odd);
     }
 }

@@ -65,11 +65,11 @@ pub trait DropBox: Send + Sync {
     /// Lists the finished files in `in`, oldest first. Files from the same second are sorted by name.
     async fn list(&self) -> Result<Vec<String>, Fault>;
     /// Signals that the last listing was not useful, so the next listing must not be delayed.
-    fn look_again(&self) {}
+    fn rescan_now(&self) {}
     /// Signals that a file was unusable. It may be omitted from listings for a while, unless it changes.
-    fn pass_over(&self, _name: &str) {}
+    fn skip_for_now(&self, _name: &str) {}
     /// Returns whether the file appeared not to be being written at the last listing.
-    fn is_at_rest(&self, name: &str) -> bool;
+    fn is_stable(&self, name: &str) -> bool;
     /// Reads a file from `in`. Returns `None` if it is gone or larger than [`MAX_FILE_BYTES`].
     async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault>;
     /// Deletes a file from `in` if it still has the content `taken`, because the bank may have replaced it. A missing file

@@ -57,7 +57,7 @@ pub async fn process_inbox(
             }
             // Already rejected. A fixed file with the same name would have a different digest.
             Some(_) => {
-                folder.pass_over(&file);
+                folder.skip_for_now(&file);
                 continue;
             }
             None => inbound.process_file(&extension, false).await?,
@@ -96,7 +96,7 @@ impl InboundFile<'_> {
 
     /// Handles a file that was processed before. Returns the numbers of accepted and rejected answers.
     ///
-    /// A repeated file never corrects an answer. The bank may have meant it to undo a correction, so it is told otherwise
+    /// A repeated file never corrects an answer. The bank may have meant it to undo a correction, so it gets an error
     /// each time the file is removed. Answers are still applied to queries that have only now become known, for example after
     /// a restore.
     async fn handle_duplicate(&self, extension: &str) -> Result<(usize, usize), Error> {
@@ -170,7 +170,7 @@ impl InboundFile<'_> {
                 self.remove_file(extension).await?;
             }
             // The file may still be uploading.
-            Err(_) if !self.folder.is_at_rest(self.file) => {}
+            Err(_) if !self.folder.is_stable(self.file) => {}
             Err(fault) => {
                 self.reject_file(extension, &fault).await?;
                 counts.1 += 1;

@@ -358,7 +358,7 @@ async fn the_ledger_records_the_submitter_of_an_authorisation_once() {
 
 /// A retry after an upgrade must not be rejected while the banks are being queried.
 #[tokio::test]
-async fn a_legacy_request_with_an_invalid_number_is_idempotent_and_revocable() {
+async fn a_format_1_request_with_an_invalid_number_is_idempotent_and_revocable() {
     let fixture = fixture().await;
     let verifications = &fixture.verifications;
     authorisation::submit_synthetic(verifications, &sample_authorisation(json!({}))).await.unwrap().unwrap();

@@ -40,7 +40,7 @@ impl DropBox for FakeFolder {
         Ok(vec![self.0.clone()])
     }
 
-    fn is_at_rest(&self, _: &str) -> bool {
+    fn is_stable(&self, _: &str) -> bool {
         true
     }
 

@@ -31,7 +31,7 @@ use super::{
     fixture, sample_authorisation, sample_request,
 };
 
-/// Earlier releases ignored a lower-case `.rsp`. After an upgrade it must not replace a newer answer.
+/// Format 1 has no record of a lower-case `.rsp`. After an upgrade it must not replace a newer answer.
 #[tokio::test]
 async fn a_possibly_old_file_does_not_correct_an_answer() {
     let (fixture, request) = (fixture().await, sample_request(json!({})));

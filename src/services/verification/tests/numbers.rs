@@ -82,7 +82,7 @@ async fn numbers_cannot_be_derived_without_the_key() {
 }
 
 #[tokio::test]
-async fn a_request_with_legacy_numbers_keeps_them_and_is_sent_once() {
+async fn a_request_with_format_1_numbers_keeps_them_and_is_sent_once() {
     let ((fixture, _), request) = (opened(1).await, unnumbered());
     // Store the numbers as data format 1 did.
     let content = public_id(&[&json!(request).to_string()]);
