@@ -189,3 +189,16 @@ pub(crate) async fn record_gap(store: &Store, job_id: &str) -> Result<(), Error>
 pub(crate) async fn has_gap(store: &Store, job_id: &str) -> Result<bool, Error> {
     Ok(!store.read("SELECT id FROM backfill WHERE id = $1", &[gap_marker_id(job_id).into()]).await?.is_empty())
 }
+
+/// Returns whether a full backfill of a partner's `agreement` was requested since `requested_since` and done since `done_since`.
+pub async fn has_completed(
+    store: &Store,
+    partner: &str,
+    agreement: &str,
+    done_since: i64,
+    requested_since: i64,
+) -> Result<bool, Error> {
+    let sql = "SELECT id FROM backfill WHERE partner = $1 AND agreement IN ('', $2) AND since = '' AND state = 'done' \
+               AND at >= $3 AND asked_at >= $4";
+    Ok(!store.read(sql, &[partner.into(), agreement.into(), done_since.into(), requested_since.into()]).await?.is_empty())
+}
