@@ -589,3 +589,11 @@ pub async fn was_sent_since(store: &Store, delivery_id: &str, since: i64) -> Res
     let sql = "SELECT query_no FROM verification_query WHERE sent_at > $2 AND delivery_id = $1 LIMIT 1";
     Ok(!store.read(sql, &[delivery_id.into(), since.into()]).await?.is_empty())
 }
+
+/// Counts the unanswered queries of each provider.
+pub async fn open_queries_by_provider(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT provider, COUNT(*) FROM verification_query WHERE state IN ('CREATED', 'SENT', 'ACKED') \
+               GROUP BY provider ORDER BY provider";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
