@@ -128,3 +128,32 @@ pub(crate) async fn retain_audits(store: &Store, system: &str, objects: &[&str])
     let rows: Value = objects.iter().map(|object| json!([object])).collect();
     store.write(sql, &[(&rows).into(), system.into()]).await.map(drop)
 }
+
+/// The last poll of a source that has been read successfully at some time.
+pub struct LastRead {
+    pub system: String,
+    pub polled_at: i64,
+    /// When the failures began, if the last poll failed.
+    pub failing_since: Option<i64>,
+}
+
+/// Returns the last poll of each source. It omits failing sources without a position, which may never have been read.
+pub async fn last_reads(store: &Store) -> Result<Vec<LastRead>, Error> {
+    let sql = "SELECT system, at, since, reason FROM source_turn WHERE reason = '' OR system IN (SELECT system FROM position)";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| LastRead {
+            system: row.text(0),
+            polled_at: row.int(1),
+            failing_since: (!row.str(3).is_empty()).then(|| row.int(2)),
+        })
+        .collect())
+}
+
+/// Returns the systems that were polled after `time`.
+pub async fn systems_polled_after(store: &Store, time: i64) -> Result<Vec<String>, Error> {
+    let sql = "SELECT system FROM source_turn WHERE at > $1";
+    let rows = store.read(sql, &[time.into()]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
