@@ -269,3 +269,13 @@ pub(crate) async fn save_rejected_login(store: &Store, account: &str, login: Rej
 pub(crate) async fn delete_rejected_login(store: &Store, account: &str) -> Result<(), Error> {
     store.write("DELETE FROM login_refused WHERE account = $1", &[account.into()]).await.map(drop)
 }
+
+/// Deletes about `batch` of the oldest push digests before `before`, and returns their number.
+/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+pub async fn delete_oldest_pushes(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
+    let sql = format!(
+        "DELETE FROM push_seen WHERE at BETWEEN 0 AND COALESCE((SELECT at FROM push_seen WHERE at < $1 ORDER BY at LIMIT 1 \
+         OFFSET {batch}), $1 - 1)"
+    );
+    store.write(&sql, &[before.into()]).await
+}

@@ -725,3 +725,37 @@ pub(crate) async fn outbox_entries(store: &Store, system: &str, after: &str, lim
     let rows = store.read(sql, &[system.into(), after.into(), limit.into()]).await?;
     Ok(rows.iter().map(|row| StoredDeletion { occurrence: row.text(0), event: row.text(1) }).collect())
 }
+
+/// Counts the held full loads of each system.
+pub async fn held_by_system(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT system, COUNT(*) FROM full_load WHERE state = 'held' GROUP BY system";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// The period in which full loads have used a key set.
+pub struct KeySetUse {
+    pub name: String,
+    pub first_at: i64,
+    pub last_at: i64,
+}
+
+/// Returns the key sets of a system's full loads, ordered by name.
+pub async fn key_set_uses(store: &Store, system: &str) -> Result<Vec<KeySetUse>, Error> {
+    let sql = "SELECT keys, MIN(at), MAX(at) FROM full_load WHERE system = $1 GROUP BY keys ORDER BY keys";
+    let rows = store.read(sql, &[system.into()]).await?;
+    Ok(rows.iter().map(|row| KeySetUse { name: row.text(0), first_at: row.int(1), last_at: row.int(2) }).collect())
+}
+
+/// An object of a source system.
+pub struct SourceObjectName {
+    pub system: String,
+    pub object: String,
+}
+
+/// Returns the objects that have a full load with pending deletions.
+pub async fn objects_with_pending_deletions(store: &Store) -> Result<Vec<SourceObjectName>, Error> {
+    let sql = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| SourceObjectName { system: row.text(0), object: row.text(1) }).collect())
+}
