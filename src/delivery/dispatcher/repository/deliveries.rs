@@ -139,3 +139,31 @@ pub(crate) async fn file_attempts(store: &Store, delivery_ids: &[&str]) -> Resul
     };
     Ok(store.read(sql, &[Arg::rows(delivery_ids)]).await?.iter().map(attempt).collect())
 }
+
+/// Returns the first partner after `after` that has delivery copies.
+pub async fn next_partner_with_copies(store: &Store, after: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT partner FROM partner_sent WHERE partner > $1 ORDER BY partner LIMIT 1";
+    Ok(store.read(sql, &[after.into()]).await?.pop().map(|row| row.text(0)))
+}
+
+/// Deletes about `batch` of a partner's oldest delivery copies before `before`, and returns their number.
+///
+/// Copies since `requested_before` stay while a copy with the same timestamp has an open resend, because its bytes may be stored in
+/// another row of its batch.
+/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+pub async fn delete_oldest_copies(
+    store: &Store,
+    partner: &str,
+    before: i64,
+    requested_before: i64,
+    batch: u64,
+) -> Result<u64, Error> {
+    let sql = format!(
+        "DELETE FROM partner_sent WHERE partner = $2 AND (at < $3 OR at NOT IN (SELECT DISTINCT s.at FROM partner_resend r \
+         JOIN partner_sent s ON s.delivery_id = r.delivery_id WHERE r.state = 'open' AND r.partner = $2)) AND at BETWEEN 0 \
+         AND COALESCE((SELECT at FROM partner_sent WHERE partner = $2 AND (at < $3 OR at NOT IN (SELECT DISTINCT s.at FROM \
+         partner_resend r JOIN partner_sent s ON s.delivery_id = r.delivery_id WHERE r.state = 'open' AND r.partner = $2)) \
+         AND at < $1 ORDER BY at LIMIT 1 OFFSET {batch}), $1 - 1)"
+    );
+    store.write(&sql, &[before.into(), partner.into(), requested_before.into()]).await
+}

@@ -156,3 +156,19 @@ pub(crate) async fn query_consents(store: &Store, query_numbers: &[&str]) -> Res
     };
     Ok(store.read(sql, &[Arg::rows(query_numbers)]).await?.iter().map(consent).collect())
 }
+
+/// Returns the time of the oldest unacknowledged entry in each mailbox, or 0 if it has none.
+pub async fn oldest_waiting_by_partner(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT h.partner, COALESCE((SELECT m.at FROM mailbox m WHERE m.partner = h.partner AND m.cursor > h.acknowledged \
+               AND m.size > 0 ORDER BY m.cursor LIMIT 1), 0) FROM mailbox_head h";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Counts the unacknowledged entries of each mailbox whose newest entry was added after `time`.
+pub async fn waiting_in_recent_mailboxes(store: &Store, time: i64) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT h.partner, h.cursor - h.acknowledged FROM mailbox_head h CROSS JOIN mailbox m \
+               WHERE m.partner = h.partner AND m.cursor = h.cursor AND h.cursor > h.acknowledged AND m.at > $1";
+    let rows = store.read(sql, &[time.into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
