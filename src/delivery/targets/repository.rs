@@ -170,3 +170,67 @@ pub(crate) async fn active_endpoint(store: &Store, partner: &str) -> Result<Opti
     let rows = store.read(sql, &[partner.into()]).await?;
     Ok(rows.first().map(|row| ActiveEndpoint { url: row.text(0), secret: row.text(1), next_secret: row.text(2) }))
 }
+
+/// Deletes about `batch` of the oldest file items before `before`, and returns their number. An item ties a delivery to its
+/// file, so it stays as long as that file waits to be uploaded.
+/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+pub async fn delete_oldest_file_items(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
+    let sql = format!(
+        "DELETE FROM partner_file_item WHERE NOT EXISTS (SELECT 1 FROM partner_file f WHERE f.name = partner_file_item.name \
+         AND (f.state = 'MADE' OR f.at >= $1)) AND at BETWEEN 0 AND COALESCE((SELECT at FROM partner_file_item WHERE NOT \
+         EXISTS (SELECT 1 FROM partner_file f WHERE f.name = partner_file_item.name AND (f.state = 'MADE' OR f.at >= $1)) \
+         AND at < $1 ORDER BY at LIMIT 1 OFFSET {batch}), $1 - 1)"
+    );
+    store.write(&sql, &[before.into()]).await
+}
+
+/// Deletes about `batch` of the oldest acknowledged files before `before`, and returns their number. Each partner's last
+/// acknowledged file stays, because it shows that the partner has ever fetched anything.
+pub async fn delete_oldest_acknowledged_files(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
+    let sql = format!(
+        "DELETE FROM partner_file WHERE state = 'ACKED' AND name NOT IN (SELECT MAX(name) FROM partner_file WHERE state = \
+         'ACKED' GROUP BY partner) AND at BETWEEN 0 AND COALESCE((SELECT at FROM partner_file WHERE state = 'ACKED' AND name \
+         NOT IN (SELECT MAX(name) FROM partner_file WHERE state = 'ACKED' GROUP BY partner) AND at < $1 ORDER BY at LIMIT 1 \
+         OFFSET {batch}), $1 - 1)"
+    );
+    store.write(&sql, &[before.into()]).await
+}
+
+/// Clears the bodies of files from before `before`.
+///
+/// A voided file keeps its body, which holds only ledger entries, because its partner may mention it at any time. An unanswered
+/// file keeps it until `unanswered_before`, because its `.ERR` may be in an unavailable folder. That does not apply to a partner
+/// that never answers, or all its files would stay.
+pub async fn clear_file_bodies(store: &Store, before: i64, unanswered_before: i64) -> Result<(), Error> {
+    let sql = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state NOT IN ('MADE', 'VOID') \
+               AND (state <> 'PUT' OR at < $2 \
+               OR NOT EXISTS (SELECT 1 FROM partner_file f WHERE f.partner = partner_file.partner AND f.state = 'ACKED'))";
+    store.write(sql, &[before.into(), unanswered_before.into()]).await.map(drop)
+}
+
+/// A partner's rejected and unacknowledged files.
+pub struct OpenFiles {
+    pub partner: String,
+    pub files: i64,
+    /// The lowest file name.
+    pub first: String,
+    /// How many of the files the partner has rejected.
+    pub rejected: i64,
+}
+
+/// Counts the files made from `since` to `until` that were rejected, or not acknowledged although made before `due_before`. Missing
+/// acknowledgements count only if the partner has ever sent one. `MADE` with tries means that a requested resend has not happened.
+///
+/// The rows of a partner that never acknowledges stay forever. Both time bounds exclude them, and `MAX` replaces `EXISTS`, for which
+/// PostgreSQL would read them all.
+pub async fn open_files_by_partner(store: &Store, since: i64, until: i64, due_before: i64) -> Result<Vec<OpenFiles>, Error> {
+    let sql = "SELECT partner, COUNT(*), MIN(name), COUNT(CASE WHEN state = 'REFUSED' THEN 1 END) FROM partner_file f \
+               WHERE at BETWEEN $1 AND $2 AND (state = 'REFUSED' OR at < $3 AND (state = 'MADE' AND tries > 0 OR state = 'PUT' \
+               AND (SELECT MAX(a.state) FROM partner_file a WHERE a.partner = f.partner AND a.state = 'ACKED') IS NOT NULL)) \
+               GROUP BY partner ORDER BY partner";
+    let rows = store.read(sql, &[since.into(), until.into(), due_before.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| OpenFiles { partner: row.text(0), files: row.int(1), first: row.text(2), rejected: row.int(3) })
+        .collect())
+}
