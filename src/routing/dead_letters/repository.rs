@@ -631,3 +631,97 @@ pub async fn close(tx: &mut Tx, ids: &[&str], reason: CloseReason<'_>) -> Result
     let rows = tx.read(CLOSE, &[ids.into(), note.into(), clock::millis().into(), mode.into()]).await?;
     Ok(rows.iter().map(ClosedDeadLetter::of).collect())
 }
+
+/// Deletes up to 1,000 dead letters that were settled before `before` and that nothing needs any more. Returns their number.
+pub async fn delete_settled(store: &Store, before: i64) -> Result<u64, Error> {
+    let sql = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
+               AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) \
+               AND NOT EXISTS (SELECT 1 FROM dead o WHERE o.event_id = dead.event_id AND COALESCE(dead.stage = 'route' \
+               AND o.stage = 'route' AND (o.state = 'replayed') <> (dead.state = 'replayed'), FALSE)) LIMIT 1000)";
+    store.write(sql, &[before.into()]).await
+}
+
+/// Clears the bodies of up to 1,000 dead letters that were settled before `before`. Returns their number.
+pub async fn clear_settled_bodies(store: &Store, before: i64) -> Result<u64, Error> {
+    let sql = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
+               AND state IN ('discarded', 'replayed') AND body <> '' LIMIT 1000)";
+    store.write(sql, &[before.into()]).await
+}
+
+/// Returns, for each system, the time of its oldest open dead letter of a file that could not be decoded.
+pub async fn oldest_undecoded_by_system(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT system, MIN(at) FROM dead WHERE state IN ('rejected', 'replaying') AND stage = 'decode' GROUP BY system";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// The number of open dead letters with one system, receiver and division.
+pub struct OpenCount {
+    pub system: String,
+    /// Empty unless a delivery failed.
+    pub subscription: String,
+    pub division: String,
+    pub count: i64,
+}
+
+/// Counts the parked and rejected dead letters by system, receiver and division.
+pub async fn open_counts_by_origin(store: &Store) -> Result<Vec<OpenCount>, Error> {
+    let sql = "SELECT system, subscription, division, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') \
+               GROUP BY system, subscription, division";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| OpenCount { system: row.text(0), subscription: row.text(1), division: row.text(2), count: row.int(3) })
+        .collect())
+}
+
+/// The number of parked or rejected dead letters of one stage.
+pub struct StageCount {
+    pub stage: String,
+    /// Whether they are parked. Otherwise they are rejected.
+    pub is_parked: bool,
+    pub count: i64,
+}
+
+/// Returns the number of open dead letters by stage and state, from the tally.
+pub async fn open_counts_by_stage(store: &Store) -> Result<Vec<StageCount>, Error> {
+    let sql = "SELECT stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally WHERE state IN ('parked', 'rejected') \
+               GROUP BY stage, state HAVING SUM(records) <> 0";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| StageCount { stage: row.text(0), is_parked: row.str(1) == "parked", count: row.int(2) }).collect())
+}
+
+/// Counts, by dataset, the parked dead letters with this `code` whose records may change an entitlement. The query omits the stage
+/// so that an index alone can answer it.
+pub async fn parked_entitlement_counts(store: &Store, code: &str) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT dataset, COUNT(*) FROM dead WHERE state = 'parked' AND code = $1 \
+               AND dataset IN ('assistance-case', 'household', 'welfare-entitlement', 'funeral-record') GROUP BY dataset ORDER BY dataset";
+    let rows = store.read(sql, &[code.into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// A stage and receiver for which replayed dead letters are on the bus.
+pub struct ReplayTarget {
+    pub stage: String,
+    pub subscription: String,
+}
+
+/// Returns the stages and receivers that have replays on the bus.
+pub async fn underway_targets(store: &Store) -> Result<Vec<ReplayTarget>, Error> {
+    let sql = "SELECT DISTINCT stage, subscription FROM dead WHERE state = 'underway'";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| ReplayTarget { stage: row.text(0), subscription: row.text(1) }).collect())
+}
+
+/// Requests another replay of the dead letters that are on the bus for `target`, and returns their number.
+pub async fn replay_underway_again(tx: &mut Tx, target: &ReplayTarget) -> Result<u64, Error> {
+    let sql = "UPDATE dead SET state = 'replaying' WHERE state = 'underway' AND stage = $1 AND subscription = $2";
+    tx.execute(sql, &[target.stage.as_str().into(), target.subscription.as_str().into()]).await
+}
+
+/// Returns those `ids` that a dead letter has.
+pub async fn existing_ids(store: &Store, ids: &[&str]) -> Result<BTreeSet<String>, Error> {
+    let sql = "SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[Arg::rows(ids)]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
