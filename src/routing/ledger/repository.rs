@@ -1,6 +1,6 @@
 //! All SQL of this crate. Each file owns the tables that its header names.
 
-pub(crate) mod archive;
+pub mod archive;
 pub mod arrival;
 pub mod books;
 pub mod chains;

@@ -197,3 +197,9 @@ pub(crate) async fn parts_with_marks(store: &Store, keys: &[EventKey<'_>]) -> Re
     );
     query_parts(store, &sql, &[Arg::rows(keys.iter().map(|key| (key.shelf, key.number, &key.mark)))]).await
 }
+
+/// Returns the size of all archived parts in bytes.
+pub async fn archived_bytes(store: &Store) -> Result<i64, Error> {
+    let sql = "SELECT COALESCE(CAST(SUM(bytes) AS BIGINT), 0) FROM ledger_part";
+    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+}

@@ -233,3 +233,60 @@ pub(crate) async fn mentions_of_persons(store: &Store, person_keys: &[String]) -
     let rows = checked::require_intact("person_event", checked::read(store, "tt", sql, &[Arg::rows(person_keys)]).await?)?;
     Ok(rows.iter().map(|row| Mention { event_id: row.text(0), person_key: row.text(1) }).collect())
 }
+
+/// Marks those `occurrences` as superseded that have no open delivery.
+pub async fn mark_superseded_if_closed(tx: &mut Tx, occurrences: &[&str]) -> Result<(), Error> {
+    let sql = "UPDATE arrival SET state = 'superseded' WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND open = 0";
+    let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
+    tx.execute(sql, &[(&rows).into()]).await.map(drop)
+}
+
+/// Returns up to `limit` occurrences in the outbox after `after`, in order, that a router has counted.
+pub async fn routed_outbox_occurrences(store: &Store, after: &str, limit: i64) -> Result<Vec<String>, Error> {
+    let sql = "SELECT u.occurrence FROM unrouted u WHERE u.occurrence > $1 \
+               AND (SELECT a.state FROM arrival a WHERE a.occurrence = u.occurrence) <> 'early' ORDER BY u.occurrence LIMIT $2";
+    let rows = store.read(sql, &[after.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns whether the outbox has a message that was last published before `before`.
+pub async fn outbox_has_before(store: &Store, before: i64) -> Result<bool, Error> {
+    let sql = "SELECT at FROM unrouted WHERE at < $1 LIMIT 1";
+    Ok(!store.read(sql, &[before.into()]).await?.is_empty())
+}
+
+/// Deletes messages from the outbox.
+pub async fn delete_from_outbox(store: &Store, occurrences: &[String]) -> Result<(), Error> {
+    let sql = "DELETE FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
+    if !occurrences.is_empty() {
+        store.write(sql, &[Arg::rows(occurrences)]).await?;
+    }
+    Ok(())
+}
+
+/// Returns up to `limit` occurrences in the outbox that were last published before `before`, in their original order.
+pub async fn outbox_occurrences_before(store: &Store, before: i64, limit: i64) -> Result<Vec<String>, Error> {
+    let sql = "SELECT occurrence FROM unrouted WHERE at < $1 ORDER BY place LIMIT $2";
+    let rows = store.read(sql, &[before.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// Records that messages in the outbox were published again at `at`.
+pub async fn mark_republished(store: &Store, occurrences: &[String], at: i64) -> Result<(), Error> {
+    let sql = "UPDATE unrouted SET at = $2 WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
+    store.write(sql, &[Arg::rows(occurrences), at.into()]).await.map(drop)
+}
+
+/// A message in the outbox of records that no router has counted.
+pub struct OutboxMessage {
+    pub occurrence: String,
+    /// The encrypted body.
+    pub sealed: String,
+}
+
+/// Returns these messages of the outbox in their original order.
+pub async fn outbox_messages(store: &Store, occurrences: &[String]) -> Result<Vec<OutboxMessage>, Error> {
+    let sql = "SELECT occurrence, sealed FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) ORDER BY place";
+    let rows = store.read(sql, &[Arg::rows(occurrences)]).await?;
+    Ok(rows.iter().map(|row| OutboxMessage { occurrence: row.text(0), sealed: row.text(1) }).collect())
+}

@@ -134,7 +134,7 @@ async fn tallied(store: &Store, [tally, count]: [&str; 2], day: &str) -> Result<
 }
 
 /// Returns the first reconciliation day with a delivery in flight.
-pub(crate) async fn first_open_day(store: &Store) -> Result<Option<String>, Error> {
+pub async fn first_open_day(store: &Store) -> Result<Option<String>, Error> {
     // A record parked for one receiver may still be in flight to another.
     let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what = 'open' GROUP BY bookdate HAVING SUM(records) > 0 \
                UNION ALL SELECT bookdate FROM arrival WHERE parked > 0 AND open > parked \
@@ -175,3 +175,15 @@ pub(crate) async fn has_open_reread(store: &Store, system: &str) -> Result<bool,
     Ok(!store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty())
 }
 
+/// Returns the number of records that each system has ever submitted, including rejected ones.
+pub async fn submitted_by_system(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT system, CAST(SUM(records + refused) AS BIGINT) FROM handed_over GROUP BY system";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Returns the earliest reconciliation day that has an open or parked record, if any.
+pub async fn oldest_unsettled_day(store: &Store) -> Result<Option<String>, Error> {
+    let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what IN ('open', 'parked') GROUP BY bookdate HAVING SUM(records) > 0) AS days";
+    Ok(store.read(sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
+}

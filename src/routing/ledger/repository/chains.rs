@@ -377,3 +377,38 @@ pub(crate) async fn find_packs(store: &Store, keys: &[(&str, &str)]) -> Result<V
     let packs = checked::read_if_exists(store, "ledger_near", "tn", sql, &[Arg::rows(keys)]).await?;
     Ok(checked::require_intact("ledger_near", packs)?.iter().map(row_location).collect())
 }
+
+const AGREEMENT_ENTRIES: &str = "SELECT body, at FROM ledger WHERE chain = $1 AND kind = 'agreed' ORDER BY seq";
+
+/// A ledger entry that records a change of an agreement.
+pub struct AgreementEntry {
+    /// JSON.
+    pub body: String,
+    pub at: i64,
+}
+
+/// Returns the agreement changes in `chain`, the oldest first.
+pub async fn agreement_entries(store: &Store, chain: &str) -> Result<Vec<AgreementEntry>, Error> {
+    let rows = store.read(AGREEMENT_ENTRIES, &[chain.into()]).await?;
+    Ok(rows.iter().map(|row| AgreementEntry { body: row.text(0), at: row.int(1) }).collect())
+}
+
+/// Like [`agreement_entries`], inside a transaction.
+pub async fn agreement_entries_in(tx: &mut Tx, chain: &str) -> Result<Vec<AgreementEntry>, Error> {
+    let rows = tx.read(AGREEMENT_ENTRIES, &[chain.into()]).await?;
+    Ok(rows.iter().map(|row| AgreementEntry { body: row.text(0), at: row.int(1) }).collect())
+}
+
+/// Returns the number of entries in all chains, including archived ones.
+pub async fn total_entries(store: &Store) -> Result<i64, Error> {
+    let sql = "SELECT CAST(COALESCE(SUM(seq), 0) AS BIGINT) FROM ledger_head";
+    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// Returns the name and last sequence number of each chain that may contain routing entries. Those of delivery lanes and adapters
+/// contain none.
+pub async fn routing_chain_heads(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT chain, seq FROM ledger_head WHERE chain NOT LIKE 'deliver.%' AND chain NOT LIKE 'adapter.%' ORDER BY chain";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}

@@ -195,3 +195,10 @@ pub(crate) async fn dead_deliveries(store: &Store) -> Result<Vec<DeadDelivery>, 
         .map(|row| DeadDelivery { event_id: row.text(0), occurrence: row.text(1), subscription: row.text(2) })
         .collect())
 }
+
+/// Returns the receivers with outstanding deliveries, each with their number.
+pub async fn outstanding_by_receiver(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
+    let sql = "SELECT subscription, CAST(SUM(messages) AS BIGINT) FROM owed GROUP BY subscription HAVING SUM(messages) > 0";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
