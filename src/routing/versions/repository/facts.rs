@@ -433,3 +433,11 @@ pub async fn open_alerts_by_division(store: &Store) -> Result<BTreeMap<String, i
     let sql = "SELECT division, COUNT(*) FROM alert WHERE state = 'open' GROUP BY division";
     Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
+
+/// Counts the assistance records of each system. The condition must match the index `fact_aid`, all of which is scanned.
+pub async fn assistance_counts_by_system(store: &Store) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT system, COUNT(*) FROM fact \
+               WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0 GROUP BY system ORDER BY system";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
