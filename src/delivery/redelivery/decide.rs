@@ -2,10 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
 use super::missed::{MissedDelivery, receivers};
-use db::{Error, Row};
+use db::Error;
 use ledger::{Kind, holders, line};
 use model::event::Event;
 use runtime::Hub;
@@ -39,13 +37,10 @@ pub(super) struct ObjectStates {
 impl ObjectStates {
     pub(super) async fn load(hub: &Hub, missed: &[MissedDelivery]) -> Result<Self, Error> {
         let objects: Vec<String> = missed.iter().map(|one| one.object.clone()).collect::<BTreeSet<_>>().into_iter().collect();
-        let ids: Value = objects.iter().map(|object| json!([object])).collect();
-        let sql = "SELECT object_id, event_id, sequence, said FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-        let last = |row: &Row| {
-            let is_deleted = row.text(3).starts_with("delete:");
-            (row.text(0), LatestVersion { event: row.text(1), sequence: row.int(2), is_deleted })
-        };
-        let last: BTreeMap<String, LatestVersion> = hub.store.read(sql, &[(&ids).into()]).await?.iter().map(last).collect();
+        let versions = versions::repository::objects::object_versions(&hub.store, &objects).await?.into_iter();
+        let last: BTreeMap<String, LatestVersion> = versions
+            .map(|one| (one.object_id, LatestVersion { event: one.event_id, sequence: one.sequence, is_deleted: one.is_deleted }))
+            .collect();
         let records = latest::readable(&hub.store, &hub.keys, &objects).await?;
         let stored_ids = records.iter().map(|event| event.id.to_string());
         let (events, mut routed_to) = (last.values().map(|last| last.event.clone()).chain(stored_ids).collect(), BTreeSet::new());
@@ -105,6 +100,8 @@ impl ObjectStates {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     /// Otherwise the second version would arrive twice, once under the delivery ID of the first.

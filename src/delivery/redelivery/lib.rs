@@ -11,7 +11,6 @@ pub mod on_request;
 pub mod repository;
 mod resend;
 mod search;
-mod uncounted;
 mod unrouted;
 
 use std::{
@@ -115,12 +114,7 @@ async fn step(hub: &Hub, window: &mut SampleWindow, ages: &mut DepthAges, cancel
             Ok(())
         };
     }
-    if let Some(idle) = &idle
-        && Box::pin(uncounted::search_once(hub, idle, cancel)).await?
-    {
-        return Ok(());
-    }
-    // A process of an earlier version may have sent more deliveries without counting them.
+    // Records that are open although all queues are empty have deliveries that the counts miss.
     if idle.is_some_and(|idle| idle.len() == receivers.len())
         && open > 0
         && try_lease(&hub.store, "*", FULL_SEARCH_INTERVAL_MS).await?

@@ -158,3 +158,30 @@ pub(crate) async fn settle_resends(tx: &mut Tx, outcomes: &[(&str, ResendOutcome
     let rows = Arg::rows(outcomes.iter().map(|(id, outcome)| (*id, outcome.as_str())));
     tx.execute(sql, &[rows]).await.map(drop)
 }
+
+/// Deletes about `batch` of the oldest sent resends before `before`, and returns their number.
+/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+pub async fn delete_oldest_sent_resends(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
+    let sql = format!(
+        "DELETE FROM partner_resend WHERE state = 'sent' AND at BETWEEN 0 AND COALESCE((SELECT at FROM partner_resend WHERE \
+         state = 'sent' AND at < $1 ORDER BY at LIMIT 1 OFFSET {batch}), $1 - 1)"
+    );
+    store.write(&sql, &[before.into()]).await
+}
+
+/// Like [`delete_oldest_sent_resends`], for lost and refused resends.
+pub async fn delete_oldest_failed_resends(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
+    let sql = format!(
+        "DELETE FROM partner_resend WHERE state IN ('lost', 'refused') AND at BETWEEN 0 AND COALESCE((SELECT at FROM \
+         partner_resend WHERE state IN ('lost', 'refused') AND at < $1 ORDER BY at LIMIT 1 OFFSET {batch}), $1 - 1)"
+    );
+    store.write(&sql, &[before.into()]).await
+}
+
+/// Returns the receivers whose lost deliveries were last handled after `time`, each with the number resent so far. Returns nothing
+/// for a database that has not been migrated.
+pub async fn resent_after(store: &Store, time: i64) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT subscription, sent FROM astray WHERE sent > 0 AND at > $1 ORDER BY subscription";
+    let rows = store.read_if_exists("astray", sql, &[time.into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}

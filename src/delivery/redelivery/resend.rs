@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -164,9 +164,8 @@ async fn record_outcomes(
     outstanding::add(&mut tx, &superseded.iter().chain(&lost).map(|one| (one.to.as_str(), -1)).collect::<Vec<_>>()).await?;
     let changes = superseded.iter().map(|one| (&one.stub, (-1, 0))).chain(lost.iter().map(|one| (&one.stub, (0, 1))));
     arrival::add(&mut tx, &changes.collect::<Vec<arrival::Change<'_>>>()).await?;
-    let occurrences: Value = superseded.iter().map(|one| json!([one.stub.occurrence])).collect();
-    let sql = "UPDATE arrival SET state = 'superseded' WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND open = 0";
-    tx.execute(sql, &[(&occurrences).into()]).await?;
+    let occurrences: Vec<&str> = superseded.iter().map(|one| one.stub.occurrence.as_str()).collect();
+    arrival::mark_superseded_if_closed(&mut tx, &occurrences).await?;
     let entry = |kind: Kind, one: &MissedDelivery| {
         let body = json!({ "subscription": one.to, "delivery": one.delivery, "occurrence": one.stub.occurrence, "reason": "no queue had it" });
         Entry::of(kind, &one.stub, body)

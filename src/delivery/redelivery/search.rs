@@ -6,7 +6,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::{missed::missed, resend::resend_missed};
 use db::{Error, Store};
-use ledger::{outstanding, page};
+use ledger::{
+    outstanding, page,
+    repository::{books, chains},
+};
 use model::clock;
 use runtime::Hub;
 
@@ -40,13 +43,12 @@ fn is_before(at: i64, day: &str) -> bool {
 /// Replays again the dead letters whose replay was lost from the bus: those for the router, whose queues are empty, and those for
 /// `idle` receivers.
 pub(super) async fn replay_lost_dead_letters(store: &Store, idle: &BTreeSet<String>) -> Result<(), Error> {
-    let underway = store.read("SELECT DISTINCT stage, subscription FROM dead WHERE state = 'underway'", &[]).await?;
-    for row in underway.iter().filter(|row| row.str(0) != "deliver" || idle.contains(row.str(1))) {
+    let underway = dead_letters::repository::underway_targets(store).await?;
+    for row in underway.iter().filter(|row| row.stage != "deliver" || idle.contains(&row.subscription)) {
         let mut tx = store.begin().await?;
-        let sql = "UPDATE dead SET state = 'replaying' WHERE state = 'underway' AND stage = $1 AND subscription = $2";
-        let count = tx.execute(sql, &[row.str(0).into(), row.str(1).into()]).await?;
-        if row.str(0) == "deliver" {
-            outstanding::add(&mut tx, &[(row.str(1), -i64::try_from(count).unwrap_or_default())]).await?;
+        let count = dead_letters::repository::replay_underway_again(&mut tx, row).await?;
+        if row.stage == "deliver" {
+            outstanding::add(&mut tx, &[(row.subscription.as_str(), -i64::try_from(count).unwrap_or_default())]).await?;
         }
         tx.commit().await?;
     }
@@ -70,14 +72,11 @@ pub(super) async fn search(
             "deliveries are missing from their queue, searching the ledger to resend them"
         );
     }
-    if let Some(since) = oldest_open_day(&hub.store).await? {
+    if let Some(since) = books::oldest_unsettled_day(&hub.store).await? {
         // Entries for a future day are among today's ledger entries.
         let since = since.min(clock::day_of(now));
-        // Skip the chains of delivery lanes and adapters, which contain no routing entries.
-        let sql =
-            "SELECT chain, seq FROM ledger_head WHERE chain NOT LIKE 'deliver.%' AND chain NOT LIKE 'adapter.%' ORDER BY chain";
-        for chain in hub.store.read(sql, &[]).await? {
-            let (chain, mut below, mut pages) = (chain.text(0), chain.int(1) + 1, Vec::new());
+        for (chain, last_seq) in chains::routing_chain_heads(&hub.store).await? {
+            let (mut below, mut pages) = (last_seq + 1, Vec::new());
             while missing.values().any(|messages| *messages > 0) && !cancel.is_cancelled() {
                 let page = page::before(&hub.store, &chain, below, PAGE).await?;
                 let Some(last) = page.last() else { break };
@@ -100,18 +99,12 @@ pub(super) async fn search(
     if cancel.is_cancelled() {
         return Ok(());
     }
-    // Deliveries that were not found were miscounted, either twice or by a process of an earlier version.
+    // Deliveries that were not found were counted too often.
     missing.retain(|receiver, _| settled(heads.get(receiver).copied(), now) == settled(None, now));
     let mut tx = hub.store.begin().await?;
     let miscounted = missing.iter().filter(|(_, messages)| **messages > 0 && **messages < i64::MAX / 2);
     outstanding::add(&mut tx, &miscounted.map(|(receiver, messages)| (receiver.as_str(), -messages)).collect::<Vec<_>>()).await?;
     tx.commit().await
-}
-
-/// Returns the earliest reconciliation day that has an open record, if any.
-async fn oldest_open_day(store: &Store) -> Result<Option<String>, Error> {
-    let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what IN ('open', 'parked') GROUP BY bookdate HAVING SUM(records) > 0) AS days";
-    Ok(store.read(sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
 }
 
 #[cfg(test)]

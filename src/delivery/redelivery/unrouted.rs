@@ -3,14 +3,15 @@
 //! the routers have passed it was lost, and is republished unchanged. If it was only late, the router deduplicates it by its
 //! occurrence.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use tokio_util::sync::CancellationToken;
 
 use crate::repository::{LEASE_MS, try_lease};
 use adapter::publish::{publish_records, to_ordered_messages};
 use bus::Bus;
-use db::{Arg, Error, Store, sealed::UNDECRYPTABLE};
+use db::{Error, Store, sealed::UNDECRYPTABLE};
+use ledger::repository::arrival;
 use model::{
     clock,
     event::{Event, event::placeholder_event},
@@ -28,14 +29,12 @@ const PAGE: usize = 128;
 
 /// Deletes the messages that a router has counted. It scans the whole outbox, which takes 0.2 seconds for 100,000 rows.
 pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
-    let sql = "SELECT u.occurrence FROM unrouted u WHERE u.occurrence > $1 \
-               AND (SELECT a.state FROM arrival a WHERE a.occurrence = u.occurrence) <> 'early' ORDER BY u.occurrence LIMIT $2";
     let mut after = String::new();
     loop {
-        let rows = store.read(sql, &[after.as_str().into(), SWEEP_BATCH.into()]).await?;
+        let rows = arrival::routed_outbox_occurrences(store, &after, SWEEP_BATCH).await?;
         let Some(last) = rows.last() else { return Ok(()) };
-        after = last.text(0);
-        remove_from_outbox(store, rows.iter().map(|row| row.text(0)).collect()).await?;
+        after.clone_from(last);
+        arrival::delete_from_outbox(store, &rows).await?;
     }
 }
 
@@ -45,16 +44,7 @@ pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
 /// The database failed.
 pub async fn has_unrouted(store: &Store, before: i64) -> Result<bool, Error> {
     Box::pin(sweep(store)).await?;
-    Ok(!store.read("SELECT at FROM unrouted WHERE at < $1 LIMIT 1", &[before.into()]).await?.is_empty())
-}
-
-async fn remove_from_outbox(store: &Store, occurrences: Vec<String>) -> Result<(), Error> {
-    if !occurrences.is_empty() {
-        store
-            .write("DELETE FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[Arg::rows(occurrences)])
-            .await?;
-    }
-    Ok(())
+    arrival::outbox_has_before(store, before).await
 }
 
 /// Republishes, in their original order, the messages published before `front`, the time up to which the routers have processed
@@ -66,15 +56,13 @@ pub(super) async fn republish(
     front: i64,
     cancel: &CancellationToken,
 ) -> Result<(), Error> {
-    let sql = "SELECT occurrence FROM unrouted WHERE at < $1 ORDER BY place LIMIT $2";
-    let due = store.read(sql, &[front.into(), MAX_PER_LEASE.into()]).await?;
+    let due = arrival::outbox_occurrences_before(store, front, MAX_PER_LEASE).await?;
     if due.is_empty() || !try_lease(store, LEASE, LEASE_MS).await? {
         return Ok(());
     }
     let mut systems: BTreeMap<String, usize> = BTreeMap::new();
     for page in due.chunks(PAGE) {
-        let page = Arg::rows(page.iter().map(|row| row.str(0)));
-        let (events, bodies) = load_lost(store, keys, page.clone()).await?;
+        let (events, bodies) = load_lost(store, keys, page).await?;
         let mut messages = to_ordered_messages(bus, &events);
         for (one, body) in messages.iter_mut().zip(bodies) {
             one.message.body = body.into();
@@ -83,8 +71,7 @@ pub(super) async fn republish(
             break;
         }
         // Update the timestamp, so that the routers must pass it again before the next attempt.
-        let sql = "UPDATE unrouted SET at = $2 WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-        store.write(sql, &[page, clock::millis().into()]).await?;
+        arrival::mark_republished(store, page, clock::millis()).await?;
         for event in &events {
             *systems.entry(event.system_name().to_owned()).or_default() += 1;
         }
@@ -101,23 +88,21 @@ pub(super) async fn republish(
 
 /// Returns the messages of a page to republish, both parsed and as published. A message that has a dead letter is deleted
 /// instead. Such a message has no arrival row if the broker dead-lettered it, it was replayed, or the router could not parse it.
-async fn load_lost(store: &Store, keys: &Keys, page: Arg) -> Result<(Vec<Event>, Vec<Vec<u8>>), Error> {
-    let sql = "SELECT occurrence, sealed FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) ORDER BY place";
-    let rows = store.read(sql, &[page]).await?;
+async fn load_lost(store: &Store, keys: &Keys, page: &[String]) -> Result<(Vec<Event>, Vec<Vec<u8>>), Error> {
+    let rows = arrival::outbox_messages(store, page).await?;
     let mut opened = Vec::new();
     for row in &rows {
-        let Some(body) = keys.open(row.str(1)) else { continue };
+        let Some(body) = keys.open(&row.sealed) else { continue };
         let event = parse(&body).unwrap_or_else(|_| placeholder_event(&body));
-        opened.push((row.text(0), dead_letters::dead_letter_id(&event, "route", ""), event, body));
+        opened.push((row.occurrence.clone(), dead_letters::dead_letter_id(&event, "route", ""), event, body));
     }
     if opened.len() < rows.len() {
         tracing::warn!(code = %UNDECRYPTABLE, records = rows.len() - opened.len(), "cannot decrypt records that no router received, so they stay in the outbox");
     }
-    let ids = Arg::rows(opened.iter().map(|one| &one.1));
-    let filed = store.read("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})", &[ids]).await?;
-    let filed: BTreeSet<String> = filed.iter().map(|row| row.text(0)).collect();
+    let ids: Vec<&str> = opened.iter().map(|one| one.1.as_str()).collect();
+    let filed = dead_letters::repository::existing_ids(store, &ids).await?;
     let dead_lettered: Vec<String> = opened.extract_if(.., |one| filed.contains(&one.1)).map(|one| one.0).collect();
-    remove_from_outbox(store, dead_lettered).await?;
+    arrival::delete_from_outbox(store, &dead_lettered).await?;
     Ok(opened.into_iter().map(|(_, _, event, body)| (event, body)).unzip())
 }
 

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Category::Agreements, Check, Finding, definitions::AGREEMENT_EXPIRED, history::query_database};
-use db::{Error, Row, Store};
+use db::{Error, Store};
+use ledger::repository::chains::{self, AgreementEntry};
 use model::{
     agreements::{agreement::DisclosureMode, partner::Partner},
     clock,
@@ -22,10 +23,6 @@ const EDIT_TOLERANCE_MS: i64 = 1_000;
 /// entry and waits for it.
 const BACKFILL_TOLERANCE_MS: i64 = 60_000;
 
-const ROWS: &str = "SELECT body, at FROM ledger WHERE chain = $1 AND kind = 'agreed' ORDER BY seq";
-const COMPLETED_BACKFILLS: &str = "SELECT id FROM backfill WHERE partner = $1 AND agreement IN ('', $2) AND since = '' AND state = 'done' \
-                      AND at >= $3 AND asked_at >= $4";
-
 /// A period in which an agreement was in force, as (start, end, agreement ID). The times are Unix milliseconds.
 type Span = (i64, i64, String);
 
@@ -38,18 +35,14 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
 }
 
 async fn inspect(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Finding>, Error> {
-    let all = spans(&store.read(ROWS, &[CHAIN.into()]).await?);
+    let all = spans(&chains::agreement_entries(&store, CHAIN).await?);
     let mut findings = Vec::new();
     for ((partner, dataset), periods) in all {
         let Some((from, to, id)) = last_gap(periods, now) else { continue };
         if to < now - REPORT_FOR_MS || !slugs.contains(&partner) {
             continue;
         }
-        if store
-            .read(COMPLETED_BACKFILLS, &[partner.as_str().into(), id.into(), to.into(), (to - BACKFILL_TOLERANCE_MS).into()])
-            .await?
-            .is_empty()
-        {
+        if !backfill::repository::has_completed(&store, &partner, &id, to, to - BACKFILL_TOLERANCE_MS).await? {
             // Show exact times: a briefly missing file also leaves a gap, and only the operator knows whether records arrived
             // during it.
             let (from, to) = (clock::rfc3339_of(from), clock::rfc3339_of(to));
@@ -67,17 +60,17 @@ async fn inspect(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Findi
 
 /// Computes the periods in force by partner and dataset. Terms apply no earlier than their ledger entry and no later than the
 /// agreement's next entry, whatever validity dates they name.
-fn spans(rows: &[Row]) -> BTreeMap<(String, String), Vec<Span>> {
+fn spans(rows: &[AgreementEntry]) -> BTreeMap<(String, String), Vec<Span>> {
     let mut all: BTreeMap<(String, String), Vec<Span>> = BTreeMap::new();
     let mut next: BTreeMap<(String, String), i64> = BTreeMap::new();
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     for row in rows.iter().rev() {
-        let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
+        let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
         let (partner, id, terms) = (text(&body["partner"]), text(&body["agreement"]), &body["terms"]);
-        let replaced = next.insert((partner.clone(), id.clone()), row.int(1)).unwrap_or(i64::MAX);
+        let replaced = next.insert((partner.clone(), id.clone()), row.at).unwrap_or(i64::MAX);
         let day = |name: &str| terms[name].as_str().and_then(clock::beginning_of);
         let (Some(first), Some(last)) = (day("valid_from"), day("valid_to")) else { continue };
-        let (from, to) = (first.max(row.int(1)), replaced.min(last + clock::DAY_MS));
+        let (from, to) = (first.max(row.at), replaced.min(last + clock::DAY_MS));
         if from < to && body["change"] != REMOVED && terms["when"] == DisclosureMode::Recorded.as_str() {
             all.entry((partner, text(&terms["dataset"]))).or_default().push((from, to, id));
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{
     Category::{Database, Disk, Sources},
-    Check, Finding,
+    Check, Finding, repository,
 };
 use db::{Store, process};
 use errors::Code;
@@ -142,9 +142,7 @@ fn too_often(dataset: &str, commits: i64) -> Option<Finding> {
 /// # Errors
 /// The database is unavailable, times out or cannot be read.
 pub async fn has_run(url: &str) -> Result<bool, db::Error> {
-    let sql = "SELECT 1 AS one WHERE EXISTS (SELECT 1 FROM handed_over) OR EXISTS (SELECT 1 FROM queue_depth)";
-    let rows = query_database(url, |store| async move { store.read_if_exists("queue_depth", sql, &[]).await }).await?;
-    Ok(!rows.is_empty())
+    query_database(url, |store| async move { repository::has_run(&store).await }).await
 }
 
 /// Opens the database and runs `query` with a timeout. Returns the default value if the SQLite file does not exist, without

@@ -32,6 +32,7 @@ mod processes;
 mod proxy;
 mod queries;
 mod reachability;
+mod repository;
 mod retired;
 mod roots;
 mod rules;

@@ -14,12 +14,10 @@ pub const DELIVERIES_LOST: Code = Code::new(8269);
 const RECENT_MS: i64 = 15 * 60_000;
 
 pub(super) async fn inspect(store: &Store) -> Result<Vec<Finding>, Error> {
-    let sql = "SELECT subscription, sent FROM astray WHERE sent > 0 AND at > $1 ORDER BY subscription";
-    let rows = store.read_if_exists("astray", sql, &[(clock::millis() - RECENT_MS).into()]).await?;
+    let rows = redelivery::repository::resent_after(store, clock::millis() - RECENT_MS).await?;
     let hint = "unless the queue was purged or lost, check for other consumers (`rabbitmqctl list_consumers`) and for shovels";
-    let finding = |row: &db::Row| {
-        let message =
-            format!("the queue of partner `{}` recently lost deliveries: {} were resent so far", row.str(0), row.int(1));
+    let finding = |(partner, sent): &(String, i64)| {
+        let message = format!("the queue of partner `{partner}` recently lost deliveries: {sent} were resent so far");
         Finding::warn(Partners, DELIVERIES_LOST, message, hint)
     };
     Ok(rows.iter().map(finding).collect())

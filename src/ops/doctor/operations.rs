@@ -10,6 +10,7 @@ use super::{
     lost_deliveries, unserved,
 };
 use adapter::{
+    repository::polling,
     reread::{audit, job},
     source_status::LEFT_OUT,
     spec::AdapterSpec,
@@ -55,15 +56,15 @@ async fn inspect(
     providers: Vec<String>,
 ) -> Result<Vec<Finding>, db::Error> {
     let (paused, found) = (control::load_state(&store).await, audit::latest_results(&store).await);
-    let failed = store.read("SELECT system, reason FROM source_turn WHERE reason <> ''", &[]).await;
+    let failed = polling::poll_results(&store).await;
     let incomplete = job::incomplete(&store).await;
     let mut findings = unserved::inspect(&store, &partners).await?;
     findings.extend(unserved::queries(&store, &providers).await?);
     findings.extend(lost_deliveries::inspect(&store).await?);
     let is_read = |system: &str| adapters.iter().any(|spec| spec.slug.as_str() == system);
     // A source skipped at startup is never polled. The sources check reports why.
-    for row in failed?.iter().filter(|row| is_read(row.str(0)) && row.str(1) != LEFT_OUT) {
-        let message = format!("the last poll of source `{}` failed: {}", row.str(0), row.str(1));
+    for row in failed?.iter().filter(|row| !row.reason.is_empty() && is_read(&row.system) && row.reason != LEFT_OUT) {
+        let message = format!("the last poll of source `{}` failed: {}", row.system, row.reason);
         findings.push(Finding::warn(
             Sources,
             POLL_FAILED,

@@ -26,10 +26,6 @@ pub const FORMER_MAILBOX: Code = Code::new(8290);
 /// How long orphaned state is reported, in milliseconds. It stays in the database even if the problem was solved another way.
 const REPORT_FOR_MS: i64 = 90 * clock::DAY_MS;
 
-const LOADS: &str = "SELECT keys, MIN(at), MAX(at) FROM full_load WHERE system = $1 GROUP BY keys ORDER BY keys";
-const UNFETCHED_SQL: &str = "SELECT h.partner, h.cursor - h.acknowledged FROM mailbox_head h CROSS JOIN mailbox m \
-     WHERE m.partner = h.partner AND m.cursor = h.cursor AND h.cursor > h.acknowledged AND m.at > $1";
-
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Check {
     let fetching: Vec<String> = partners.iter().filter(|partner| fetches(partner)).map(|partner| partner.slug.clone()).collect();
     let (url, adapters, only) = (config.store_url(), adapters.to_vec(), config.hub.partners.clone());
@@ -66,11 +62,11 @@ fn fetches(partner: &Partner) -> bool {
 /// Warns about key sets that look renamed: their last load came before the first load of a current name. An object that was
 /// only removed has no such successor.
 async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Finding>, Error> {
-    let rows = store.read(LOADS, &[system.into()]).await?;
-    let has_successor = |last: i64| names.iter().any(|name| !rows.iter().any(|row| row.str(0) == name && row.int(1) <= last));
-    let former = rows.iter().filter(|row| !names.iter().any(|name| name == row.str(0)));
-    let findings = former.filter(|row| row.int(2) > clock::millis() - REPORT_FOR_MS && has_successor(row.int(2))).map(|row| {
-        let name = row.str(0);
+    let rows = sources::repository::loads::key_set_uses(store, system).await?;
+    let has_successor = |last: i64| names.iter().any(|name| !rows.iter().any(|row| row.name == *name && row.first_at <= last));
+    let former = rows.iter().filter(|row| !names.iter().any(|name| *name == row.name));
+    let findings = former.filter(|row| row.last_at > clock::millis() - REPORT_FOR_MS && has_successor(row.last_at)).map(|row| {
+        let name = &row.name;
         let message = format!(
             "no object of source `{system}` uses the key set `{name}` any more, so its records are not deleted when \
                  they disappear"
@@ -81,9 +77,8 @@ async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Findi
 }
 
 async fn mailboxes(store: &Store, is_former: impl Fn(&str) -> bool) -> Result<Vec<Finding>, Error> {
-    let rows = store.read(UNFETCHED_SQL, &[(clock::millis() - REPORT_FOR_MS).into()]).await?;
-    let findings = rows.iter().filter(|row| is_former(row.str(0))).map(|row| {
-        let (partner, count) = (row.str(0), row.int(1));
+    let rows = dispatcher::repository::mailbox::waiting_in_recent_mailboxes(store, clock::millis() - REPORT_FOR_MS).await?;
+    let findings = rows.iter().filter(|(partner, _)| is_former(partner)).map(|(partner, count)| {
         let message = format!(
             "{count} deliveries remain in the mailbox of partner `{partner}`, which now has another transport or no \
                  partner file"

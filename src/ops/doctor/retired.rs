@@ -3,26 +3,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{Category::Sources, Check, Finding, history::query_database};
-use adapter::spec::AdapterSpec;
+use super::{Category::Sources, Check, Finding, history::query_database, repository};
+use adapter::{repository::polling, spec::AdapterSpec};
 use db::{Error, Store};
 use errors::Code;
 use model::clock;
 use settings::Config;
+use sources::repository::loads::{self, SourceObjectName};
 
 /// Error code: a disconnected system still has assistance records, or a full load with pending deletions.
 pub const RETIRED: Code = Code::new(8279);
-
-/// SQL for the systems that an adapter has ever read. Partners and internal services are systems too, but have no such rows.
-const KNOWN_SYSTEMS: &str =
-    "SELECT system FROM source_columns UNION SELECT system FROM position UNION SELECT system FROM full_load";
-/// SQL for recently polled systems. A process with different settings may still be reading one.
-const RECENTLY_POLLED: &str = "SELECT system FROM source_turn WHERE at > $1";
-/// SQL that counts assistance records per system. Its condition must match the index `fact_aid`. It scans that whole index,
-/// so it runs only once, and only if a system is disconnected.
-const ASSISTANCE_COUNTS: &str = "SELECT system, COUNT(*) FROM fact \
-     WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0 GROUP BY system ORDER BY system";
-const DELETING: &str = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
 
 pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
     let objects = |spec: &AdapterSpec| -> Vec<String> { spec.objects.iter().map(|object| object.name.clone()).collect() };
@@ -36,15 +26,17 @@ pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
 
 /// Builds the findings. `read` maps each connected system to its objects.
 async fn inspect(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Vec<Finding>, Error> {
-    let polled = store.read(RECENTLY_POLLED, &[(clock::millis() - clock::DAY_MS).into()]).await?;
-    let is_retired = |system: &str| !read.contains_key(system) && !polled.iter().any(|row| row.str(0) == system);
+    // A process with different settings may still be reading a system.
+    let polled = polling::systems_polled_after(&store, clock::millis() - clock::DAY_MS).await?;
+    let is_retired = |system: &str| !read.contains_key(system) && !polled.iter().any(|polled| polled == system);
     let mut findings = Vec::new();
-    let mut retired = store.read(KNOWN_SYSTEMS, &[]).await?;
-    retired.retain(|row| is_retired(row.str(0)));
-    let aid = if retired.is_empty() { Vec::new() } else { store.read(ASSISTANCE_COUNTS, &[]).await? };
-    for row in aid {
-        let (system, records) = (row.str(0), row.int(1));
-        if retired.iter().any(|known| known.str(0) == system) {
+    let mut retired = repository::systems_ever_read(&store).await?;
+    retired.retain(|system| is_retired(system));
+    // Counting scans a whole index, so skip it unless a system is disconnected.
+    let aid =
+        if retired.is_empty() { Vec::new() } else { versions::repository::facts::assistance_counts_by_system(&store).await? };
+    for (system, records) in aid {
+        if retired.contains(&system) {
             let message = format!(
                 "source `{system}` is not connected, but settlement and supervision still use {records} of its assistance \
                  records"
@@ -53,9 +45,8 @@ async fn inspect(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Ve
             findings.push(Finding::warn(Sources, RETIRED, message, hint));
         }
     }
-    for row in store.read(DELETING, &[]).await? {
-        let (system, object) = (row.str(0), row.text(1));
-        if is_retired(system) || read.get(system).is_some_and(|objects| !objects.contains(&object)) {
+    for SourceObjectName { system, object } in loads::objects_with_pending_deletions(&store).await? {
+        if is_retired(&system) || read.get(&system).is_some_and(|objects| !objects.contains(&object)) {
             let message = format!(
                 "a full load of source `{system}`, object `{object}`, has pending deletions, but that object is no \
                      longer read"

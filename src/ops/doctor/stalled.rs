@@ -1,6 +1,6 @@
 //! Finds receivers that accept no deliveries. They may still be reachable, such as a webhook that answers 401.
 
-use super::{Category::Partners, Check, Finding, history::query_database};
+use super::{Category::Partners, Check, Finding, history::query_database, repository};
 use control::PauseTarget;
 use db::{Error, Store};
 use errors::Code;
@@ -12,11 +12,6 @@ pub const STALLED: Code = Code::new(8263);
 
 /// The stall threshold in milliseconds. It is longer than any batch linger or lane backoff.
 const HOUR: i64 = 3_600_000;
-
-/// SQL that finds a queue with old messages and no recent receipts. Ages are relative to the last queue sample, so a stopped
-/// hub does not make receivers look stalled. A long queue that is moving has receipts.
-const WAITING: &str = "SELECT messages, at - oldest_at FROM queue_depth q WHERE queue = $1 AND messages > 0 AND oldest_at > 0 \
-     AND at - oldest_at >= $3 AND NOT EXISTS (SELECT 1 FROM receipt r WHERE r.subscription = $2 AND r.at > q.at - $3)";
 
 pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
     let slugs: Vec<String> = partners.iter().map(|partner| partner.slug.clone()).collect();
@@ -31,8 +26,8 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
 async fn inspect(store: Store, slugs: Vec<String>) -> Result<Vec<Finding>, Error> {
     let mut findings = Vec::new();
     for slug in slugs {
-        let rows = store.read(WAITING, &[format!("deliver.{slug}").into(), slug.as_str().into(), HOUR.into()]).await?;
-        let Some((waiting, hours)) = rows.first().map(|row| (row.int(0), row.int(1) / HOUR)) else { continue };
+        let Some(backlog) = repository::stalled_backlog(&store, &slug, HOUR).await? else { continue };
+        let (waiting, hours) = (backlog.messages, backlog.oldest_ms / HOUR);
         // A paused partner is reported by another check.
         if !control::is_paused(&store, PauseTarget::Partner, &slug).await? {
             let message = format!(

@@ -6,6 +6,7 @@ use db::{Error, Store};
 use errors::Code;
 use model::clock;
 use settings::Config;
+use targets::repository::{OpenFiles, open_files_by_partner};
 
 /// Error code: a partner has not acknowledged delivery files.
 pub const UNANSWERED: Code = Code::new(6916);
@@ -15,16 +16,6 @@ const ACK_TIMEOUT_MS: i64 = 3 * clock::DAY_MS;
 /// How long a file is reported, in milliseconds. A file whose problem was solved another way is never acknowledged.
 const REPORT_FOR_MS: i64 = 30 * clock::DAY_MS;
 
-/// SQL that counts rejected and unacknowledged files per partner. Missing acknowledgements count only if the partner has ever
-/// sent one. `MADE` with tries means that a resend was requested but has not happened.
-///
-/// The rows of a partner that never acknowledges stay forever. Both time bounds exclude them, and `MAX` replaces `EXISTS`,
-/// for which PostgreSQL would read them all.
-const OPEN: &str = "SELECT partner, COUNT(*), MIN(name), COUNT(CASE WHEN state = 'REFUSED' THEN 1 END) FROM partner_file f \
-     WHERE at BETWEEN $1 AND $2 AND (state = 'REFUSED' OR at < $3 AND (state = 'MADE' AND tries > 0 OR state = 'PUT' \
-     AND (SELECT MAX(a.state) FROM partner_file a WHERE a.partner = f.partner AND a.state = 'ACKED') IS NOT NULL)) \
-     GROUP BY partner ORDER BY partner";
-
 pub(super) fn check(config: &Config) -> Check {
     let url = config.store_url();
     Check::with_database(Partners, "delivery files", async move { query_database(&url, open).await })
@@ -32,9 +23,8 @@ pub(super) fn check(config: &Config) -> Check {
 
 async fn open(store: Store) -> Result<Vec<Finding>, Error> {
     let now = clock::millis();
-    let rows = store.read(OPEN, &[(now - REPORT_FOR_MS).into(), now.into(), (now - ACK_TIMEOUT_MS).into()]).await?;
-    let findings = rows.iter().map(|row| {
-        let (partner, files, first, rejected) = (row.str(0), row.int(1), row.str(2), row.int(3));
+    let rows = open_files_by_partner(&store, now - REPORT_FOR_MS, now, now - ACK_TIMEOUT_MS).await?;
+    let findings = rows.iter().map(|OpenFiles { partner, files, first, rejected }| {
         let message =
             format!("partner `{partner}` has not acknowledged {files} files, {rejected} of them rejected, starting with {first}");
         Finding::warn(

@@ -10,11 +10,6 @@ use settings::Config;
 /// Error code: records that may change an entitlement are dead-lettered for lack of an agreement.
 pub const UNCOVERED: Code = Code::new(8286);
 
-/// SQL that counts these dead letters by dataset. It omits the stage so that an index alone can answer it, and only routers
-/// produce this code anyway.
-const PARKED: &str = "SELECT dataset, COUNT(*) FROM dead WHERE state = 'parked' AND code = $1 \
-     AND dataset IN ('assistance-case', 'household', 'welfare-entitlement', 'funeral-record') GROUP BY dataset ORDER BY dataset";
-
 /// Returns a separate check with its own timeout, because scanning all parked dead letters must not make another check time
 /// out.
 pub(super) fn check(config: &Config) -> Check {
@@ -23,9 +18,8 @@ pub(super) fn check(config: &Config) -> Check {
 }
 
 async fn parked(store: Store) -> Result<Vec<Finding>, Error> {
-    let rows = store.read(PARKED, &[NO_AGREEMENT.to_string().into()]).await?;
-    let findings = rows.iter().map(|row| {
-        let (dataset, records) = (row.str(0), row.int(1));
+    let rows = dead_letters::repository::parked_entitlement_counts(&store, &NO_AGREEMENT.to_string()).await?;
+    let findings = rows.iter().map(|(dataset, records)| {
         let message =
             format!("{records} records of `{dataset}` matched no agreement, so settlement and supervision do not have them");
         let hint = format!("add or renew an agreement, then `civilhub dead replay --code {NO_AGREEMENT}`");

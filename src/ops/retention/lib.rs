@@ -2,6 +2,7 @@
 
 pub mod expiry;
 pub mod maintenance;
+mod repository;
 pub mod storage_usage;
 
 use std::{io, path::PathBuf, sync::Arc, time::Duration};
@@ -89,15 +90,8 @@ pub fn before(age: Duration) -> i64 {
 /// # Errors
 /// The database failed.
 pub async fn purge_dead_letters(store: &Store, before: i64) -> Result<(), Error> {
-    let delete = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
-                AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) \
-                AND NOT EXISTS (SELECT 1 FROM dead o WHERE o.event_id = dead.event_id AND COALESCE(dead.stage = 'route' \
-                AND o.stage = 'route' AND (o.state = 'replayed') <> (dead.state = 'replayed'), FALSE)) LIMIT 1000)";
-    let clear_bodies = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
-                   AND state IN ('discarded', 'replayed') AND body <> '' LIMIT 1000)";
-    for sql in [delete, clear_bodies] {
-        while store.write(sql, &[before.into()]).await? > 0 {}
-    }
+    while dead_letters::repository::delete_settled(store, before).await? > 0 {}
+    while dead_letters::repository::clear_settled_bodies(store, before).await? > 0 {}
     Ok(())
 }
 
@@ -131,8 +125,7 @@ pub async fn sweep_once(hub: &Hub) {
 /// # Errors
 /// The database or a folder failed.
 pub async fn purge_source_files(store: &Store, inbox: PathBuf, before: i64) -> io::Result<usize> {
-    let sql = "SELECT system, MIN(at) FROM dead WHERE state IN ('rejected', 'replaying') AND stage = 'decode' GROUP BY system";
-    let open =
-        store.read(sql, &[]).await.map_err(io::Error::other)?.iter().map(|row| (row.text(0), row.int(1) / 1_000)).collect();
+    let oldest = dead_letters::repository::oldest_undecoded_by_system(store).await.map_err(io::Error::other)?;
+    let open = oldest.into_iter().map(|(system, at)| (system, at / 1_000)).collect();
     tokio::task::spawn_blocking(move || file::purge_expired(&inbox, before, &open)).await?
 }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use db::{Backend, Error, Store};
+use crate::repository::{self, DailySize};
+use db::{Error, Store};
+use ledger::repository::archive;
 use model::clock;
 use telemetry::record;
 
@@ -25,20 +27,11 @@ pub struct StorageUsage {
 /// # Errors
 /// The database failed.
 pub async fn record_sizes(store: &Store, lake: Option<i64>) -> Result<(), Error> {
-    let size = match store.backend() {
-        Backend::Sqlite => "SELECT page_count * page_size FROM pragma_page_count(), pragma_page_size()",
-        Backend::Postgres => "SELECT pg_database_size(current_database())",
-    };
     let day = clock::iso_date(clock::today());
-    let archive = "SELECT COALESCE(CAST(SUM(bytes) AS BIGINT), 0) FROM ledger_part";
-    let mut found = Vec::new();
-    for (area, sql) in [("store", size), ("archive", archive)] {
-        found.extend(store.read(sql, &[]).await?.first().map(|row| (area, row.int(0))));
-    }
+    let mut found = vec![("store", repository::database_bytes(store).await?), ("archive", archive::archived_bytes(store).await?)];
     found.extend(lake.map(|bytes| ("lake", bytes)));
     for (area, bytes) in found {
-        let sql = "INSERT INTO held (day, what, bytes) VALUES ($1, $2, $3) ON CONFLICT (day, what) DO UPDATE SET bytes = excluded.bytes";
-        store.write(sql, &[day.as_str().into(), area.into(), bytes.into()]).await?;
+        repository::save_size(store, &day, area, bytes).await?;
         record::storage_bytes(area, bytes);
     }
     Ok(())
@@ -52,9 +45,8 @@ pub async fn record_sizes(store: &Store, lake: Option<i64>) -> Result<(), Error>
 /// The database failed.
 pub(crate) async fn apparent_downtime(store: &Store) -> Result<i64, Error> {
     let today = clock::today();
-    let sql = "SELECT day FROM held WHERE day < $1 AND what = 'store' ORDER BY day DESC LIMIT 2";
-    let days = store.read(sql, &[clock::iso_date(today).into()]).await?;
-    let since = days.last().and_then(|row| clock::beginning_of(row.str(0)));
+    let days = repository::last_recorded_days(store, &clock::iso_date(today)).await?;
+    let since = days.last().and_then(|day| clock::beginning_of(day));
     Ok(since.map_or(0, |since| (clock::midnight(today) - since - 2 * clock::DAY_MS).max(0)))
 }
 
@@ -64,11 +56,9 @@ pub(crate) async fn apparent_downtime(store: &Store) -> Result<i64, Error> {
 /// The database failed.
 pub async fn current_usage(store: &Store) -> Result<BTreeMap<String, StorageUsage>, Error> {
     let since = clock::day_of(clock::millis() - DAYS * clock::DAY_MS);
-    let sql = "SELECT what, day, bytes FROM held WHERE day >= $1 ORDER BY day";
     let mut first: BTreeMap<String, (String, i64)> = BTreeMap::new();
     let mut all = BTreeMap::new();
-    for row in store.read(sql, &[since.into()]).await? {
-        let (area, day, bytes) = (row.text(0), row.text(1), row.int(2));
+    for DailySize { area, day, bytes } in repository::sizes_since(store, &since).await? {
         let (begin, first_bytes) = first.entry(area.clone()).or_insert_with(|| (day.clone(), bytes));
         let at = |day: &str| clock::beginning_of(day).unwrap_or_default() / clock::DAY_MS;
         let growth = (bytes - *first_bytes) / (at(&day) - at(begin)).max(1);

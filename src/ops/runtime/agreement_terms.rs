@@ -6,8 +6,13 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value, json};
 
 use crypto::sha::sha256;
-use db::{Error, Row, Store};
-use ledger::{Entry, Kind, actor::operator_entry, chain};
+use db::{Error, Store};
+use ledger::{
+    Entry, Kind,
+    actor::operator_entry,
+    chain,
+    repository::chains::{self, AgreementEntry},
+};
 use model::{
     agreements::{Agreements, agreement::Agreement, partner::Partner},
     china::{key::for_display, keyed_hash::KeyedHash},
@@ -23,22 +28,20 @@ pub const ADDED: &str = "added";
 pub const CHANGED: &str = "changed";
 pub const REMOVED: &str = "removed";
 
-const ROWS: &str = "SELECT body, at FROM ledger WHERE chain = $1 AND kind = 'agreed' ORDER BY seq";
-
 /// The terms of agreements, by partner slug and agreement ID.
 type Terms = BTreeMap<(String, String), Value>;
 
 /// Returns the partner and terms of the current agreements and of all that the ledger has ever recorded. This chain is never
 /// archived. Terms that were changed or removed before their first day are omitted, because nothing was delivered under them.
 pub async fn all_terms_ever(store: &Store, keys: &Keys, agreements: &Agreements) -> Result<Vec<(String, Value)>, Error> {
-    let rows = store.read(ROWS, &[CHAIN.into()]).await?;
+    let rows = chains::agreement_entries(store, CHAIN).await?;
     let mut all: Vec<(String, Value)> =
         current_terms(agreements, keys).into_iter().map(|((partner, _), terms)| (partner, terms)).collect();
     let mut next: BTreeMap<(String, String), i64> = BTreeMap::new();
     for row in rows.iter().rev() {
-        let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
+        let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let replaced = next.insert((text(&body["partner"]), text(&body["agreement"])), row.int(1));
+        let replaced = next.insert((text(&body["partner"]), text(&body["agreement"])), row.at);
         // A removal entry only repeats the terms of the previous entry.
         if body["change"] != REMOVED && replaced.is_none_or(|at| text(&body["terms"]["valid_from"]) <= clock::day_of(at)) {
             all.push((text(&body["partner"]), body["terms"].clone()));
@@ -51,13 +54,13 @@ pub async fn all_terms_ever(store: &Store, keys: &Keys, agreements: &Agreements)
 pub async fn write(store: &Store, keys: &Keys, agreements: &Agreements, host: &str) -> Result<(), Error> {
     let current = current_terms(agreements, keys);
     // Check without a lock first, because most starts have nothing to write.
-    if recorded_terms(&store.read(ROWS, &[CHAIN.into()]).await?) == current {
+    if recorded_terms(&chains::agreement_entries(store, CHAIN).await?) == current {
         return Ok(());
     }
     let mut tx = store.begin().await?;
     // Take a lock, because all processes notice a changed file in the same second.
     tx.lock_named(CHAIN).await?;
-    let recorded = recorded_terms(&tx.read(ROWS, &[CHAIN.into()]).await?);
+    let recorded = recorded_terms(&chains::agreement_entries_in(&mut tx, CHAIN).await?);
     chain::append_shared(&keys.ledger, &mut tx, CHAIN, &changes(&recorded, &current, host)).await?;
     tx.commit().await
 }
@@ -83,10 +86,10 @@ fn changes(recorded: &Terms, current: &Terms, host: &str) -> Vec<Entry> {
 }
 
 /// Replays ledger entries to get the terms that are currently recorded.
-fn recorded_terms(rows: &[Row]) -> Terms {
+fn recorded_terms(rows: &[AgreementEntry]) -> Terms {
     let mut all = Terms::new();
     for row in rows {
-        let body: Value = serde_json::from_str(row.str(0)).unwrap_or_default();
+        let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
         let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
         let key = (text("partner"), text("agreement"));
         if body["change"] == REMOVED {
@@ -174,15 +177,15 @@ mod tests {
             let agreements = Agreements::load(partners.path(), &AgreementKeys::new(keys.derive("govern"))).unwrap();
             let process = || Box::pin(write(&store, &keys, &agreements, "hub-1"));
             tokio::try_join!(process(), process()).unwrap();
-            let rows = store.read(ROWS, &[CHAIN.into()]).await.unwrap();
-            let summary = |row: &Row| {
-                let body: Value = serde_json::from_str(row.str(0)).unwrap();
+            let rows = chains::agreement_entries(&store, CHAIN).await.unwrap();
+            let summary = |row: &AgreementEntry| {
+                let body: Value = serde_json::from_str(&row.body).unwrap();
                 [&body["change"], &body["agreement"], &body["terms"]["fields"]["name"]]
                     .map(|value| value.as_str().unwrap())
                     .join(" ")
             };
             assert_eq!(rows[checked..].iter().map(summary).collect::<Vec<_>>().join(", "), expected);
-            assert!(rows.iter().all(|row| !row.str(0).contains(NUMBER) && row.str(0).contains(r#""sex":"1""#)));
+            assert!(rows.iter().all(|row| !row.body.contains(NUMBER) && row.body.contains(r#""sex":"1""#)));
             checked = rows.len();
         }
     }

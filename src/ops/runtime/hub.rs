@@ -189,9 +189,9 @@ async fn has_keys(url: &str) -> Result<bool, db::Error> {
         return Ok(false);
     }
     let store = Store::open(url).await?;
-    let rows = store.read_if_exists("identity_key_check", "SELECT name FROM identity_key_check WHERE name = 'hmac'", &[]).await;
+    let is_bound = crate::repository::has_hmac_check(&store).await;
     store.close().await;
-    Ok(!rows?.is_empty())
+    is_bound
 }
 
 impl Hub {

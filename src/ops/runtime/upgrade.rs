@@ -4,6 +4,8 @@
 //! bus. A step is recorded in `upgrade_step` once it has succeeded. If several processes start together, one takes a lease on the
 //! step and the others wait, so no process works on unconverted data.
 
+mod outstanding;
+
 use std::time::Duration;
 
 use db::{Error, Pending, Store, repository};
@@ -25,6 +27,7 @@ const STEPS: &[Step] = &[
         name: "verification.fill_query_delivery_ids",
         run: |hub| Box::pin(verification::upgrade::fill_query_delivery_ids(hub.store, hub.keys)),
     },
+    Step { name: "ledger.count_outstanding_deliveries", run: |hub| Box::pin(outstanding::count_deliveries(hub.store)) },
 ];
 
 /// How long the other processes wait for the owner of a step after its last renewal.

@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use time::Date;
 
 use super::super::Hub;
-use adapter::{reread::audit, spec::SourceKind};
+use adapter::{repository::polling, reread::audit, spec::SourceKind};
+use dispatcher::repository::mailbox;
 use model::{
     clock,
     event::{SubscriptionId, System},
 };
+use sources::repository::loads;
 use telemetry::{record, stage::Stage};
 use versions::facts::alert;
 
@@ -24,14 +26,12 @@ pub(super) async fn sources(hub: &Hub) {
 /// Sets the last-read metrics, from the database, of all sources that were ever read. A restart thus does not clear the alert
 /// of a failing or skipped source.
 pub async fn sources_read_before(hub: &Hub) {
-    // A failing source without a position may never have been read successfully.
-    let sql = "SELECT system, at, since, reason FROM source_turn WHERE reason = '' OR system IN (SELECT system FROM position)";
-    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
+    let Ok(rows) = polling::last_reads(&hub.store).await else { return };
     for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
         // A source that was skipped at startup may never have been polled.
-        if let Some(row) = rows.iter().find(|row| row.text(0) == spec.slug.as_str() && row.int(1) > 0) {
+        if let Some(row) = rows.iter().find(|row| row.system == spec.slug.as_str() && row.polled_at > 0) {
             // For a failing source, the last good read is when the failures began.
-            let last = if row.text(3).is_empty() { row.int(1) } else { row.int(2) };
+            let last = row.failing_since.unwrap_or(row.polled_at);
             record::source_schedule(&spec.slug, spec.every);
             record::source_read_at(&System::from(spec.slug.as_str()), last);
         }
@@ -51,10 +51,9 @@ pub(super) async fn count_missing(hub: &Hub) {
 /// Sets the metric of full loads that await a decision. An adapter reports its own only when it polls, which a paused one
 /// never does.
 pub(super) async fn count_held(hub: &Hub) {
-    let sql = "SELECT system, COUNT(*) FROM full_load WHERE state = 'held' GROUP BY system";
-    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
+    let Ok(rows) = loads::held_by_system(&hub.store).await else { return };
     for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
-        let held = rows.iter().find(|row| row.text(0) == spec.slug.as_str()).map_or(0, |row| row.int(1));
+        let held = rows.iter().find(|(system, _)| system == spec.slug.as_str()).map_or(0, |(_, held)| *held);
         record::loads_held(&spec.slug, u64::try_from(held).unwrap_or_default());
     }
 }
@@ -76,12 +75,10 @@ pub(super) fn agreements(hub: &Hub, warned: &mut Option<Date>) {
 
 /// Sets the metric of the oldest unfetched entry per mailbox. Such entries count as delivered and are in no queue.
 pub(super) async fn mailboxes(hub: &Hub) {
-    let sql = "SELECT h.partner, COALESCE((SELECT m.at FROM mailbox m WHERE m.partner = h.partner AND m.cursor > h.acknowledged \
-               AND m.size > 0 ORDER BY m.cursor LIMIT 1), 0) FROM mailbox_head h";
-    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
-    for row in rows.iter().filter(|row| hub.agreements.partner(row.str(0)).is_some()) {
-        let age = if row.int(1) == 0 { 0 } else { (clock::millis() - row.int(1)).max(0) / 1000 };
-        record::mailbox_oldest(&SubscriptionId::from(row.str(0)), age);
+    let Ok(rows) = mailbox::oldest_waiting_by_partner(&hub.store).await else { return };
+    for (partner, at) in rows.into_iter().filter(|(partner, _)| hub.agreements.partner(partner).is_some()) {
+        let age = if at == 0 { 0 } else { (clock::millis() - at).max(0) / 1000 };
+        record::mailbox_oldest(&SubscriptionId::from(partner.as_str()), age);
     }
 }
 
@@ -91,14 +88,12 @@ pub(super) async fn count_alerts(hub: &Hub) {
 }
 
 pub(super) async fn count_dead_letters(hub: &Hub) {
-    let sql = "SELECT stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally WHERE state IN ('parked', 'rejected') \
-               GROUP BY stage, state HAVING SUM(records) <> 0";
-    let Ok(rows) = hub.store.read(sql, &[]).await else { return };
+    let Ok(rows) = dead_letters::repository::open_counts_by_stage(&hub.store).await else { return };
     let mut counts = BTreeMap::new();
     for row in &rows {
-        if let Some(stage) = Stage::parse(&row.text(0)) {
-            let state = if row.text(1) == "parked" { "parked" } else { "rejected" };
-            counts.insert((stage, state), u64::try_from(row.int(2)).unwrap_or_default());
+        if let Some(stage) = Stage::parse(&row.stage) {
+            let state = if row.is_parked { "parked" } else { "rejected" };
+            counts.insert((stage, state), u64::try_from(row.count).unwrap_or_default());
         }
     }
     record::dead_letters_open(&counts);

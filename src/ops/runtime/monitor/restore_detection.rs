@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::repository;
 use db::{Error, Store, restored};
 use errors::Code;
+use ledger::repository::chains;
 use model::clock;
 
 /// Error code: the database was rolled back without the restore being declared.
@@ -46,8 +47,7 @@ impl DatabaseMarker {
     async fn of(store: &Store) -> Result<Self, Error> {
         let made = repository::first_migration_time(store).await?;
         let restored = restored::last(store).await?.unwrap_or_default();
-        let rows = store.read("SELECT CAST(COALESCE(SUM(seq), 0) AS BIGINT) FROM ledger_head", &[]).await?;
-        Ok(Self { made, restored, rows: rows.first().map_or(0, |row| row.int(0)) })
+        Ok(Self { made, restored, rows: chains::total_entries(store).await? })
     }
 
     fn is_behind(&self, previous: &Self) -> bool {

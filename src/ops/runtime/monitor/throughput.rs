@@ -11,6 +11,7 @@ use db::{
     Error, Store, process,
     repository::{QueueDepth, queue_depths},
 };
+use ledger::repository::books;
 use model::clock;
 
 /// The statistics of one source system.
@@ -87,8 +88,7 @@ pub struct CounterSample {
 /// The database failed.
 pub async fn take_sample(store: &Store, previous: Option<&CounterSample>) -> Result<CounterSample, Error> {
     let mut sample = CounterSample { at: clock::millis(), ..CounterSample::default() };
-    let received = "SELECT system, CAST(SUM(records + refused) AS BIGINT) FROM handed_over GROUP BY system";
-    sample.received = store.read(received, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect();
+    sample.received = books::submitted_by_system(store).await?.into_iter().collect();
     sample.dead_letters =
         match previous.map(|previous| &previous.dead_letters).filter(|cached| is_fresh(sample.at, cached.at, cached.took)) {
             Some(cached) => cached.clone(),
@@ -111,15 +111,13 @@ pub fn is_fresh(now: i64, at: i64, took: i64) -> bool {
 
 async fn count(store: &Store) -> Result<DeadLetterCounts, Error> {
     let mut counts = DeadLetterCounts { at: clock::millis(), ..DeadLetterCounts::default() };
-    let sql = "SELECT system, subscription, division, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') \
-               GROUP BY system, subscription, division";
-    for row in store.read(sql, &[]).await? {
-        let count = row.int(3);
-        match row.text(1) {
-            none if none.is_empty() => *counts.systems.entry(row.text(0)).or_default() += count,
+    for row in dead_letters::repository::open_counts_by_origin(store).await? {
+        let count = row.count;
+        match row.subscription {
+            none if none.is_empty() => *counts.systems.entry(row.system).or_default() += count,
             receiver => *counts.receivers.entry(receiver).or_default() += count,
         }
-        *counts.divisions.entry(row.text(2)).or_default() += count;
+        *counts.divisions.entry(row.division).or_default() += count;
     }
     counts.took = clock::millis() - counts.at;
     Ok(counts)
