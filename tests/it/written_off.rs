@@ -10,7 +10,7 @@ const DAY: &str = "2017-07-03";
 
 async fn count_at_source(store: &Store, records: i64) {
     let mut tx = store.begin().await.unwrap();
-    source_counts::add(&mut tx, "toy", DAY, (records, 0)).await.unwrap();
+    source_counts::add(&mut tx, "toy", DAY, records, 0).await.unwrap();
     tx.commit().await.unwrap();
 }
 

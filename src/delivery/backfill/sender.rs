@@ -268,7 +268,7 @@ impl BackfillSender {
         let mut tx = self.store.begin().await?;
         let moved = repository::advance(&mut tx, job, step).await?;
         if moved {
-            source_counts::add(&mut tx, BACKFILL, &job.day(), (step.sent, 0)).await?;
+            source_counts::add(&mut tx, BACKFILL, &job.day(), step.sent, 0).await?;
         }
         tx.commit().await?;
         Ok(moved)

@@ -162,7 +162,7 @@ async fn publish_batch(hub: &Hub, batch: &AcceptedBatch, bytes: &[u8], cancel: &
     let mut tx = hub.store.begin().await?;
     // If two processes publish the batch, only the one that updates the state counts it.
     if repository::mark_batch_published(&mut tx, &batch.id).await? {
-        source_counts::add(&mut tx, &batch.partner, &day, (i64::try_from(events.len()).unwrap_or_default(), 0)).await?;
+        source_counts::add(&mut tx, &batch.partner, &day, i64::try_from(events.len()).unwrap_or_default(), 0).await?;
         tx.commit().await?;
         warn_missing_division(hub, &batch.partner, &batch.dataset, &events);
     }

@@ -80,7 +80,7 @@ pub async fn close(tx: &mut Tx, system: &System, ids: impl Iterator<Item = &str>
         *days.entry(dead_letter.bookdate.clone()).or_default() += 1;
     }
     for (day, rows) in days {
-        source_counts::add(tx, system.as_str(), &day, (0, -rows)).await?;
+        source_counts::add(tx, system.as_str(), &day, 0, -rows).await?;
     }
     let entry = |dead_letter: ClosedDeadLetter| Entry {
         kind: Kind::Replayed,

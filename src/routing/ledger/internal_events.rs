@@ -32,7 +32,7 @@ pub async fn count(tx: &mut Tx, events: &[InternalEvent<'_>]) -> Result<(), Erro
         *days.entry((internal.event.system().as_str().to_owned(), internal.event.bookdate.as_str())).or_default() += 1;
     }
     for ((system, day), records) in &days {
-        source_counts::add(tx, system, day, (*records, 0)).await?;
+        source_counts::add(tx, system, day, *records, 0).await?;
     }
     let named = unique
         .values()

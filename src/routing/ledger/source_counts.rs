@@ -12,7 +12,7 @@ use settings::keys::Keys;
 const PAGE: usize = 512;
 
 /// Adds published records and rejected rows to a system's reconciliation day.
-pub async fn add(tx: &mut Tx, system: &str, day: &str, (records, rejected): (i64, i64)) -> Result<(), Error> {
+pub async fn add(tx: &mut Tx, system: &str, day: &str, records: i64, rejected: i64) -> Result<(), Error> {
     if (records, rejected) == (0, 0) {
         return Ok(());
     }
@@ -34,7 +34,7 @@ pub async fn count_and_save(tx: &mut Tx, keys: &Keys, events: &[Event]) -> Resul
         *days.entry((event.system_name(), event.bookdate.as_str())).or_default() += 1;
     }
     for ((system, day), records) in days {
-        add(tx, system, day, (records, 0)).await?;
+        add(tx, system, day, records, 0).await?;
     }
     Ok(())
 }

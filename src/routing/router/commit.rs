@@ -95,7 +95,7 @@ async fn count_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> 
         *days.entry((item.event.system_name(), item.event.bookdate.as_str())).or_default() += 1;
     }
     for ((system, day), records) in days {
-        source_counts::add(tx, system, day, (records, 0)).await?;
+        source_counts::add(tx, system, day, records, 0).await?;
     }
     Ok(())
 }

@@ -82,7 +82,7 @@ impl Ingestor {
 
     pub(crate) async fn count(&self, tx: &mut Tx, bookdate: &str, records: usize, rejected: usize) -> Result<(), Error> {
         let number = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        source_counts::add(tx, self.spec.slug.as_str(), bookdate, (number(records), number(rejected))).await
+        source_counts::add(tx, self.spec.slug.as_str(), bookdate, number(records), number(rejected)).await
     }
 }
 

@@ -78,8 +78,8 @@ impl BatchProcessor {
     async fn count_separately(&self, sent: &[(&Event, i64)]) -> Result<(), Error> {
         let (mut tx, mut days) = (self.reader.store.begin().await?, DailyCounts::new());
         count(&mut tx, sent, &mut days).await?;
-        for (day, counts) in days {
-            source_counts::add(&mut tx, self.reader.spec.slug.as_str(), &day, counts).await?;
+        for (day, (records, rejected)) in days {
+            source_counts::add(&mut tx, self.reader.spec.slug.as_str(), &day, records, rejected).await?;
         }
         tx.commit().await
     }
@@ -149,8 +149,8 @@ impl BatchProcessor {
         let inserted = dead_letters::file(&mut tx, &self.reader.keys, &dead_letters).await?;
         days.entry(clock::iso_date(clock::today())).or_default().1 += to_i64(inserted.new);
         entries.extend(dead_letters.iter().filter(|dead_letter| inserted.ids.contains(&dead_letter.id)).map(rejection_entry));
-        for (day, counts) in days {
-            source_counts::add(&mut tx, system.as_str(), &day, counts).await?;
+        for (day, (records, rejected)) in days {
+            source_counts::add(&mut tx, system.as_str(), &day, records, rejected).await?;
         }
         if let Some(load) = &batch.load {
             let book = key_store::KeyStore { system: &system, object: &job.object, load, keys: &self.reader.keys };
