@@ -54,7 +54,7 @@ async fn retention_findings(store: &Store, ledger: Option<Duration>, keeps_recei
         Some(age) => close::held_back(store, retention::before(age)).await?.as_deref().map(held_back),
         None => advice(close::count_older(store, before).await?),
     };
-    let records = if keeps_receipts { delivered_before(store, before).await? } else { 0 };
+    let records = if keeps_receipts { ledger::repository::books::delivered_before(store, before).await? } else { 0 };
     Ok(of_ledger.into_iter().chain(advice_on_receipts(records)).collect())
 }
 
@@ -64,12 +64,6 @@ fn held_back(day: &str) -> Finding {
         "`civilhub books --date {day}` shows its system. Resume the partner that it is waiting for, or reread the system"
     );
     Finding::warn(Database, OLD_DATA_GROWS, message, hint)
-}
-
-/// Counts the records delivered on days before `before`, whose receipts are still in the database.
-async fn delivered_before(store: &Store, before: i64) -> Result<i64, db::Error> {
-    let sql = "SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'delivered' AND bookdate < $1";
-    Ok(store.read_if_exists("tally", sql, &[clock::day_of(before).into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
 pub(super) fn archive(config: &Config) -> Check {
@@ -219,7 +213,8 @@ mod tests {
         let sql = "INSERT INTO tally (bookdate, system, what, records) VALUES ('2017-07-03', 'a', 'delivered', 1000000), \
                    ('2017-07-03', 'a', 'parked', 5), ('2017-07-04', 'a', 'delivered', 7)";
         store.write(sql, &[]).await.unwrap();
-        let records = delivered_before(&store, clock::beginning_of("2017-07-04").unwrap()).await.unwrap();
+        let records =
+            ledger::repository::books::delivered_before(&store, clock::beginning_of("2017-07-04").unwrap()).await.unwrap();
         assert!(advice_on_receipts(records).unwrap().message.contains("some 371 MB"));
         assert!(advice_on_receipts(records - 1).is_none());
     }

@@ -133,6 +133,12 @@ async fn tallied(store: &Store, [tally, count]: [&str; 2], day: &str) -> Result<
     }
 }
 
+/// Counts the records delivered on days before `before`, whose receipts are still in the database.
+pub async fn delivered_before(store: &Store, before: i64) -> Result<i64, Error> {
+    let sql = "SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'delivered' AND bookdate < $1";
+    Ok(store.read_if_exists("tally", sql, &[model::clock::day_of(before).into()]).await?.first().map_or(0, |row| row.int(0)))
+}
+
 /// Returns the first reconciliation day with a delivery in flight.
 pub async fn first_open_day(store: &Store) -> Result<Option<String>, Error> {
     // A record parked for one receiver may still be in flight to another.
