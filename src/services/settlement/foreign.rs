@@ -1,8 +1,6 @@
 //! Statements on the tables of other crates.
 
-use std::collections::BTreeSet;
-
-use db::{Arg, Error, Store, Tx};
+use db::{Arg, Error, Store};
 
 // identity
 
@@ -89,17 +87,4 @@ pub async fn institution_bodies_after(store: &Store, institution: &str, at: i64)
     let sql = "SELECT body FROM fact WHERE dataset = 'institution' AND subject = $1 AND deleted = 0 AND at > $2 AND sequence > $2 \
                ORDER BY sequence DESC";
     Ok(store.read(sql, &[institution.into(), at.into()]).await?.iter().map(|row| row.text(0)).collect())
-}
-
-// ledger
-
-/// Links person keys to event IDs, and returns the event IDs of the new links. Rows are inserted in sorted order, so that two
-/// batches cannot deadlock.
-///
-/// # Errors
-/// The database failed.
-pub async fn link_new_person_events(tx: &mut Tx, links: &BTreeSet<(String, String)>) -> Result<Vec<String>, Error> {
-    let sql = "INSERT INTO person_event (person_key, event_id) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
-               ORDER BY 1 ON CONFLICT DO NOTHING RETURNING event_id";
-    Ok(tx.read(sql, &[Arg::rows(links)]).await?.iter().map(|row| row.text(0)).collect())
 }

@@ -210,6 +210,17 @@ impl OutboxPage {
     }
 }
 
+/// Links person keys to event IDs, and returns the event IDs of the new links. Rows are inserted in sorted order, so that two
+/// batches cannot deadlock.
+///
+/// # Errors
+/// The database failed.
+pub async fn link_new_person_events(tx: &mut Tx, links: &BTreeSet<(String, String)>) -> Result<Vec<String>, Error> {
+    let sql = "INSERT INTO person_event (person_key, event_id) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true \
+               ORDER BY 1 ON CONFLICT DO NOTHING RETURNING event_id";
+    Ok(tx.read(sql, &[Arg::rows(links)]).await?.iter().map(|row| row.text(0)).collect())
+}
+
 /// Stores `(person key, event id)` pairs, using the keys that the receivers get.
 pub async fn name_persons(tx: &mut Tx, mut named: BTreeSet<(&str, &str)>) -> Result<(), Error> {
     named.retain(|(person, _)| !person.is_empty());

@@ -8,13 +8,14 @@ use time::Date;
 
 use super::{Caller, InstitutionApi, contract::Contract, day_or_today, to_json};
 use crate::{
-    TOO_MANY, foreign,
+    TOO_MANY,
     processing::{Error, request::text},
     snapshot::Snapshot,
 };
 use control::query_quota::{self, QuotaStatus};
 use db::Tx;
 use errors::Fault;
+use ledger::arrival;
 use ledger::{Entry, Kind, chain};
 use model::{clock, event::unlike_numbers};
 
@@ -107,7 +108,7 @@ impl InstitutionApi {
         if rows.is_empty() {
             return Ok(false);
         }
-        let inserted = foreign::link_new_person_events(tx, &rows).await?;
+        let inserted = arrival::link_new_person_events(tx, &rows).await?;
         let entry = |event: String| Entry {
             kind: Kind::Delivered,
             body: json!({ "subscription": caller.partner, "purpose": "medical-assistance", "delivery": event, "institution": caller.institution }),
