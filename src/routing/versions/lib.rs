@@ -1,5 +1,6 @@
 //! The stored state of each object: its latest version, its facts, and the copies that were delivered.
 
+pub mod alert_deadline;
 pub mod copies;
 pub mod facts;
 pub mod latest;

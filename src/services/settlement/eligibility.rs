@@ -33,6 +33,7 @@ use model::{
 };
 use settings::keys::Keys;
 use versions::facts::past;
+use versions::repository::facts;
 
 pub use super::snapshot::EligibilityResponse;
 
@@ -100,7 +101,7 @@ impl EligibilityRegister {
     pub(super) async fn residents(&self, codes: &[String]) -> Result<Vec<String>, db::Error> {
         let mut cases: Vec<String> = Vec::new();
         for county in codes {
-            cases.extend(foreign::assistance_records_of_county(&self.store, county).await?);
+            cases.extend(facts::assistance_records_of_county(&self.store, county).await?);
         }
         let number = |resident: &Resident| {
             self.identity.number(&resident.number).or_else(|| zero_numbers::of_profile(&self.identity, &resident.profile))

@@ -2,17 +2,14 @@
 
 use serde_json::{Value, json};
 
-use super::{
-    NO_ALERT, causes,
-    foreign::{self, AlertAct, AlertChange, AlertTransition, Assignee},
-    list,
-};
+use super::{NO_ALERT, causes, foreign, list};
 use db::{Error, Store, Tx};
 use errors::{Code, Fault};
 use ledger::{Entry, Kind, chain};
 use model::clock;
 use settings::keys::Keys;
 use telemetry::log::redact_numbers;
+use versions::repository::facts::{self, AlertAct, AlertChange, AlertTransition, Assignee};
 
 pub use super::list::AlertTask;
 
@@ -87,7 +84,7 @@ pub async fn history(store: &Store, keys: &Keys, id: &str) -> Result<Vec<AlertHi
         let note = String::from_utf8_lossy(&db::sealed::open(keys, &stored.encrypted_note)?).into_owned();
         Ok(AlertHistoryEntry { at: stored.at, officer: stored.officer, act: stored.act, note })
     };
-    foreign::alert_acts(store, id).await?.into_iter().map(decrypt).collect()
+    facts::alert_acts(store, id).await?.into_iter().map(decrypt).collect()
 }
 
 /// An action to apply, with the officer and a note. For a delegation, `to` is the township's code prefix.
@@ -133,7 +130,7 @@ pub async fn suppress(store: &Store, keys: Option<&Keys>, id: &str, officer: &st
 }
 
 async fn suppress_without_audit(store: &Store, id: &str, note: &str) -> Result<bool, Error> {
-    foreign::suppress_alert(store, id, &redact_numbers(note)).await
+    facts::suppress_alert(store, id, &redact_numbers(note)).await
 }
 
 /// Returns whether the alert still has the causes that the officer saw, since ending it covers exactly those. Also discards
@@ -141,7 +138,7 @@ async fn suppress_without_audit(store: &Store, id: &str, note: &str) -> Result<b
 async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
     // This blocks new results until commit, and must come before any lock on an alert.
     foreign::increment_rules_revision(tx).await?;
-    let evidence = foreign::evidence_of_alert(tx, &task.id).await?;
+    let evidence = facts::evidence_of_alert(tx, &task.id).await?;
     Ok(task.causes.as_ref().is_none_or(|shown| evidence.is_none_or(|evidence| causes::digest(&evidence) == *shown)))
 }
 
@@ -160,7 +157,7 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
     }
     let change =
         AlertChange { id: &task.id, transition: request.action.transition(), expected, assignee, reason: &note, at: now };
-    if !foreign::change_alert(&mut tx, &change).await? {
+    if !facts::change_alert(&mut tx, &change).await? {
         return Ok(false);
     }
     let act = AlertAct {
@@ -169,7 +166,7 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
         act: request.action.as_str().to_owned(),
         encrypted_note: keys.seal(request.note.as_bytes()),
     };
-    foreign::append_alert_act(&mut tx, &task.id, act).await?;
+    facts::append_alert_act(&mut tx, &task.id, act).await?;
     let body: Value = json!({"decision": request.action.as_str(), "alert": task.id, "rule": task.rule, "by": request.officer,
         "to": request.to, "reason": note});
     let entry = Entry {
@@ -189,11 +186,13 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
 mod tests {
     use super::{
         super::{
-            list::{AlertFilter, AlertOrder, due_date},
+            list::{AlertFilter, AlertOrder},
             upgrade::set_missing_due_dates,
         },
         *,
     };
+
+    use versions::alert_deadline::due_date;
 
     async fn alert(store: &Store, id: &str, division: &str) {
         let sql = "INSERT INTO alert (id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, \

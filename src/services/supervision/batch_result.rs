@@ -1,8 +1,9 @@
 //! The result of evaluating rules on one batch of facts, and how it is saved.
 
-use super::foreign::{self, EvaluatedFact};
+use super::foreign;
 use db::{Error, Rows, Store};
 use versions::facts::alert::{self, Alert};
+use versions::repository::facts::{self, EvaluatedFact};
 
 pub(super) struct BatchResult {
     /// The counter of saved results before the facts were loaded. Every router runs an engine, and a CLI command may run too.
@@ -33,7 +34,7 @@ impl BatchResult {
         alert::file(&mut tx, &self.alerts).await?;
         alert::mark_gone(&mut tx, &self.gone).await?;
         alert::resolve_unmatched_id_alerts(&mut tx, self.unmatched).await?;
-        let marked = foreign::mark_evaluated(&mut tx, &self.evaluated).await?;
+        let marked = facts::mark_evaluated(&mut tx, &self.evaluated).await?;
         tx.commit().await?;
         Ok(marked > 0)
     }

@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use super::{foreign, gather::FactBatch, rule::Rule, unit::LoadedFact};
+use super::{gather::FactBatch, rule::Rule, unit::LoadedFact};
 use crypto::sha::{framed, sha256};
 use db::{Error, Rows, Store};
 use model::event::unlike_numbers;
 use versions::facts::alert::Alert;
+use versions::repository::facts;
 
 /// Maximum number of causes in one alert.
 pub(super) const MAX_CAUSES: usize = 50;
@@ -41,7 +42,7 @@ pub(super) async fn merge_with_stored(
     if ids.is_empty() {
         return Ok(reopened);
     }
-    for current in foreign::evidence_of_alerts(store, ids).await? {
+    for current in facts::evidence_of_alerts(store, ids).await? {
         let Some(alert) = found.get_mut(&current.id) else { continue };
         let stored = serde_json::from_str::<Value>(&current.evidence).unwrap_or_default();
         let is_new = |cause: &Value| !contains_cause(&stored, cause) && is_new_since(batch, cause, current.changed_at);

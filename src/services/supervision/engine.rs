@@ -16,7 +16,7 @@ use super::{
     batch_result::BatchResult,
     causes,
     evaluate::{MAX_STEPS, evaluate_unit},
-    foreign::{self, EvaluatedFact},
+    foreign,
     gather::{FactBatch, due_of_crowds, due_of_same_persons, gather, gather_around},
     pages::FactPages,
     rule::Rule,
@@ -29,6 +29,7 @@ use model::{china::keyed_hash::KeyedHash, clock};
 use settings::keys::Keys;
 use telemetry::record;
 use versions::facts::{alert, mark_due};
+use versions::repository::facts::{self, EvaluatedFact};
 
 /// Number of changed facts per batch.
 const BATCH_SIZE: i64 = 256;
@@ -91,7 +92,7 @@ impl RuleEngine {
     }
 
     async fn is_due_since(&self, time: i64) -> Result<bool, Error> {
-        Ok(foreign::oldest_due(&self.store).await?.is_some_and(|due| due <= time))
+        Ok(facts::oldest_due(&self.store).await?.is_some_and(|due| due <= time))
     }
 
     /// Processes all facts that are currently due.
@@ -120,7 +121,7 @@ impl RuleEngine {
     /// due.
     pub(super) async fn evaluate_due(&self) -> Result<Option<BatchResult>, Error> {
         let revision = foreign::rules_revision(&self.store).await?;
-        let first = foreign::longest_due(&self.store, BATCH_SIZE).await?;
+        let first = facts::longest_due(&self.store, BATCH_SIZE).await?;
         if first.is_empty() {
             return Ok(None);
         }
@@ -200,7 +201,7 @@ impl RuleEngine {
         found: &mut Findings,
     ) -> Result<(Vec<String>, Rows), Error> {
         let evaluated = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
-        let mut open = foreign::open_or_closed_alerts(&self.store, evaluated.collect()).await?;
+        let mut open = facts::open_or_closed_alerts(&self.store, evaluated.collect()).await?;
         open.retain(|stored| stored.is_open || reopened.contains(&stored.id));
         let is_evaluated =
             |rule: &str| self.rules.iter().any(|known| known.definition.id == rule) && !found.failed.contains_key(rule);

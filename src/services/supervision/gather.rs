@@ -12,7 +12,6 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::{Value, json};
 
 use super::{
-    foreign::{self, SupervisedFact},
     repository,
     unit::{Link, LinkedObjects, LoadedFact, MAX_FACTS_PER_PERSON, PersonFacts, PersonObjects, unit},
 };
@@ -22,6 +21,7 @@ use links::{Links, load_linked_objects};
 use model::china::name;
 use settings::keys::Keys;
 use versions::facts::past;
+use versions::repository::facts::{self, SupervisedFact};
 
 /// The facts loaded for one batch, grouped into one unit per person.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ pub(super) async fn gather_around(store: &Store, keys: &Keys, objects: &[String]
     links.read(store, objects, true).await?;
     load_linked_objects(store, links.all.values().flatten(), &mut linked).await?;
     let (persons, nameless) =
-        (affected_persons(store, objects, &linked).await?, foreign::objects_without_persons(store, objects).await?);
+        (affected_persons(store, objects, &linked).await?, facts::objects_without_persons(store, objects).await?);
     gather_with(store, keys, &persons, &nameless, linked).await
 }
 
@@ -54,7 +54,7 @@ async fn affected_persons(store: &Store, objects: &[String], linked: &LinkedObje
 /// number of facts that rules see per person. With a lower limit, the person would be evaluated repeatedly.
 pub(super) async fn due_of_same_persons(store: &Store, first: Vec<(String, i64)>) -> Result<BTreeMap<String, i64>, Error> {
     let limit = i64::try_from(MAX_FACTS_PER_PERSON).unwrap_or(i64::MAX);
-    let related = foreign::due_of_same_persons(store, first.iter().map(|(object, _)| object).collect(), limit).await?;
+    let related = facts::due_of_same_persons(store, first.iter().map(|(object, _)| object).collect(), limit).await?;
     Ok(related.into_iter().chain(first).collect())
 }
 
@@ -66,7 +66,7 @@ pub(super) async fn due_of_crowds(store: &Store, batch: &FactBatch, crowd: usize
     if objects.is_empty() {
         return Ok(Vec::new());
     }
-    foreign::due_among(store, objects).await
+    facts::due_among(store, objects).await
 }
 
 /// Loads all facts of these persons and objects.
@@ -146,7 +146,7 @@ async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Link
             is_new: stored.due == stored.at,
         }
     };
-    Ok(foreign::facts_to_supervise(store, keys, ids).await?.into_iter().map(load).collect())
+    Ok(facts::facts_to_supervise(store, keys, ids).await?.into_iter().map(load).collect())
 }
 
 /// Adds derived fields for rule conditions: keyed hashes of the account, household and certificates, and the name's

@@ -13,7 +13,6 @@ pub mod engine;
 mod evaluate;
 mod foreign;
 mod gather;
-pub mod list;
 mod pages;
 pub mod removed;
 mod repository;
@@ -25,6 +24,8 @@ mod tests;
 mod unit;
 pub mod upgrade;
 mod view;
+
+pub use versions::repository::alert_list as list;
 
 use errors::Code;
 

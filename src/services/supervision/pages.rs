@@ -1,8 +1,9 @@
 //! Pages through all facts: first by person, then the facts that name no person.
 
-use super::{foreign, repository};
+use super::repository;
 use db::{Error, Store};
 use versions::facts::{lock_objects, mark_due};
+use versions::repository::facts;
 
 const SIZE: i64 = 400;
 
@@ -32,7 +33,7 @@ impl FactPages {
     }
 
     async fn read_objects(&mut self, store: &Store) -> Result<Vec<String>, Error> {
-        let objects = foreign::objects_without_persons_after(store, &self.last, SIZE).await?;
+        let objects = facts::objects_without_persons_after(store, &self.last, SIZE).await?;
         self.last = objects.last().cloned().unwrap_or_default();
         Ok(objects)
     }
@@ -43,7 +44,7 @@ impl Page {
         let mut tx = store.begin().await?;
         mark_due(&mut tx, self.persons.iter().collect()).await?;
         lock_objects(&mut tx, self.objects.iter().collect()).await?;
-        foreign::make_objects_due(&mut tx, &self.objects).await?;
+        facts::make_objects_due(&mut tx, &self.objects).await?;
         tx.commit().await
     }
 }

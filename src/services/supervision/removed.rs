@@ -5,13 +5,14 @@
 
 use serde_json::json;
 
-use super::{actions::CHAIN, foreign, rule::Rule};
+use super::{actions::CHAIN, rule::Rule};
 use db::{Error, Store};
 use errors::Code;
 use ledger::{Entry, Kind, chain};
 use model::clock;
 use settings::keys::Keys;
 use telemetry::log::redact_numbers;
+use versions::repository::facts;
 
 pub use super::rule::BUILT_IN_FINDINGS;
 
@@ -26,7 +27,7 @@ pub const RETIRED: &str = "rule-retired";
 /// # Errors
 /// The database failed.
 pub async fn orphaned_alert_counts(store: &Store, rules: &[Rule]) -> Result<Vec<(String, i64)>, Error> {
-    let counts = foreign::open_alerts_by_rule(store).await?;
+    let counts = facts::rules_with_open_alerts(store).await?;
     let is_known = |id: &str| BUILT_IN_FINDINGS.contains(&id) || rules.iter().any(|rule| rule.definition.id == id);
     Ok(counts.into_iter().filter(|(rule, _)| !is_known(rule)).collect())
 }
@@ -40,11 +41,11 @@ pub async fn retire(store: &Store, keys: &Keys, rule: &str, by: &str, reason: &s
     let mut all = 0;
     loop {
         let mut tx = store.begin().await?;
-        let ended = foreign::end_alerts_of_rule(&mut tx, rule).await?;
+        let ended = facts::end_alerts_of_rule(&mut tx, rule).await?;
         if ended.is_empty() {
             return Ok(all);
         }
-        foreign::append_act_to_alerts(&mut tx, &ended, by, RETIRED, keys.seal(reason.as_bytes())).await?;
+        facts::append_act_to_alerts(&mut tx, &ended, by, RETIRED, keys.seal(reason.as_bytes())).await?;
         let entry = Entry {
             kind: Kind::Decided,
             event_id: rule.to_owned(),

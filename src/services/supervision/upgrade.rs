@@ -1,7 +1,8 @@
 //! One-time conversions of stored data, which `runtime::upgrade` runs at startup.
 
-use crate::{foreign, list::due_date};
 use db::{Error, Store};
+use versions::alert_deadline::due_date;
+use versions::repository::facts;
 
 /// Alerts per statement.
 const BATCH: i64 = 1_000;
@@ -13,11 +14,11 @@ const BATCH: i64 = 1_000;
 /// The database failed.
 pub async fn set_missing_due_dates(store: &Store) -> Result<(), Error> {
     loop {
-        let undated = foreign::undated_alerts(store, BATCH).await?;
+        let undated = facts::undated_alerts(store, BATCH).await?;
         if undated.is_empty() {
             return Ok(());
         }
         let dates: Vec<_> = undated.iter().map(|alert| (alert.id.as_str(), due_date(&alert.severity, alert.at))).collect();
-        foreign::set_due_dates(store, &dates).await?;
+        facts::set_due_dates(store, &dates).await?;
     }
 }

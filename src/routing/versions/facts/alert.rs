@@ -3,6 +3,7 @@
 
 use sha2::{Digest, Sha256};
 
+pub use crate::alert_deadline::workdays;
 use crate::repository::facts::upsert_alerts;
 use db::{Error, Tx};
 use model::{china::workday, clock, event::unlike_numbers};
@@ -20,15 +21,6 @@ pub fn id_of(rule: &str, object_id: &str) -> String {
     hash.update([0]);
     hash.update(object_id.as_bytes());
     unlike_numbers(&hash.finalize()[..12])
-}
-
-/// Returns the number of workdays allowed for handling an alert of this severity.
-pub fn workdays(severity: &str) -> u32 {
-    match severity {
-        "high" => 3,
-        "medium" => 5,
-        _ => 10,
-    }
 }
 
 /// Upserts alerts. An existing alert keeps its state, except that a `gone` alert is reopened.

@@ -6,12 +6,13 @@ use serde_json::Value;
 use time::Date;
 
 use super::{Caller, InstitutionApi};
-use crate::{NO_CONTRACT, foreign, processing::Error};
+use crate::{NO_CONTRACT, processing::Error};
 use db::Store;
 use errors::Fault;
 use model::clock;
 use settings::keys::Keys;
 use versions::facts::past::{self, ContractTerm};
+use versions::repository::facts;
 
 /// The contract data from an institution's record.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +64,7 @@ pub async fn contracts_ending(
 ) -> Result<BTreeMap<Date, Vec<String>>, db::Error> {
     // If several systems report an institution, the latest version wins, as in settlement calls.
     let mut contracts = BTreeMap::new();
-    for fact in foreign::institution_facts(store).await? {
+    for fact in facts::institution_facts(store).await? {
         // Skip a record that cannot be decrypted. Settlement calls report it, and here it would hide all other results.
         let Ok(body) = db::sealed::json::<Value>(keys, &fact.encrypted_body) else { continue };
         contracts.extend(Contract::read(&body).map(|contract| (fact.code, contract)));
@@ -117,7 +118,7 @@ impl InstitutionApi {
     /// Returns the newest contract recorded after `at`. The sequence, normally the source's timestamp, must be later too,
     /// because old versions are stored again after a restore.
     async fn recorded_after(&self, institution: &str, at: i64) -> Result<Option<Contract>, Error> {
-        let encrypted = foreign::institution_bodies_after(&self.settlements.store, institution, at).await?;
+        let encrypted = facts::institution_bodies_after(&self.settlements.store, institution, at).await?;
         let bodies: Vec<_> =
             encrypted.iter().map(|body| db::sealed::open(&self.settlements.keys, body)).collect::<Result<_, _>>()?;
         Ok(bodies.iter().find_map(|body| Contract::read(&serde_json::from_slice(body).ok()?)))

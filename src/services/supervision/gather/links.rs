@@ -12,10 +12,11 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 
 use crate::{
-    foreign, repository,
+    repository,
     unit::{Link, LinkedObjects},
 };
 use db::{Error, Store};
+use versions::repository::facts;
 
 /// Maximum number of persons that one household, case, account or certificate may link.
 const MAX_LINKED_PERSONS: i64 = 40;
@@ -36,7 +37,7 @@ impl Links {
         objects: impl IntoIterator<Item = &String>,
         with_gone: bool,
     ) -> Result<(), Error> {
-        let mut rows = foreign::links_of_objects(store, objects.into_iter().collect(), with_gone).await?;
+        let mut rows = facts::links_of_objects(store, objects.into_iter().collect(), with_gone).await?;
         // Sort, because link order determines the order of evidence, which must not depend on the database's storage order.
         rows.sort_unstable();
         rows.dedup_by(|one, other| (&one.object_id, &one.kind, &one.value) == (&other.object_id, &other.kind, &other.value));
@@ -69,7 +70,7 @@ pub(super) async fn load_linked_objects(
     let large: BTreeSet<Link> = candidates.into_iter().filter(|link| !small.contains(*link)).map(bare).collect();
     small.retain(|link| !large.contains(&bare(link)));
     linked.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
-    let mut rows = foreign::objects_with_links(store, &small).await?;
+    let mut rows = facts::objects_with_links(store, &small).await?;
     rows.sort_unstable_by(|one, other| one.object_id.cmp(&other.object_id));
     for row in rows {
         linked.entry(bare(&(row.kind, row.value))).or_default().push(row.object_id);
@@ -83,6 +84,6 @@ async fn spellings(store: &Store, links: &BTreeSet<&Link>) -> Result<FxHashMap<L
     if accounts.is_empty() {
         return Ok(FxHashMap::default());
     }
-    let found = foreign::account_spellings(store, &accounts).await?;
+    let found = facts::account_spellings(store, &accounts).await?;
     Ok(found.into_iter().map(|one| (("account".to_owned(), one.written), ("account".to_owned(), one.bare))).collect())
 }

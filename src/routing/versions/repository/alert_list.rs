@@ -1,15 +1,13 @@
 //! Reads alerts as work items. The database does all filtering, sorting, counting and paging, so a page reads only its own rows.
+//! This file writes no table.
 
 use std::{collections::BTreeMap, ops::Range};
 
 use serde_json::{Value, json};
 
+use crate::alert_deadline::due_date;
 use db::{Arg, Backend, Error, Row, Store};
-use model::{
-    china::{division, workday},
-    clock,
-};
-use versions::facts::alert;
+use model::china::division;
 
 #[cfg(test)]
 mod tests;
@@ -63,12 +61,6 @@ impl AlertTask {
             at,
         }
     }
-}
-
-/// Returns the due date of an alert of this severity that was raised at `at`.
-pub fn due_date(severity: &str, at: i64) -> String {
-    let found = clock::second_of(at);
-    clock::iso_date(workday::add_workdays(found.date(), alert::workdays(severity)))
 }
 
 /// An alert with its evidence.
