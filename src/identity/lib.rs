@@ -2,4 +2,7 @@
 
 pub mod index;
 pub mod linkage;
+pub mod repository;
 pub mod stewardship;
+
+pub use index::upgrade;

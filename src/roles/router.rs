@@ -48,7 +48,7 @@ impl RunningHub {
         self.spawn_loop(|hub, cancel| replay::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
         self.spawn_loop(|hub, cancel| {
             let (bus, store, keys) = (Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone());
-            notify::run(bus, store, keys, move || identity_subscribers::partners(Arc::clone(&hub)), cancel)
+            notify::run(bus, store, keys, Box::new(move || Box::pin(identity_subscribers::partners(Arc::clone(&hub)))), cancel)
         });
         self.spawn_loop(batch_intake::run);
         self.spawn_loop(|hub, cancel| {

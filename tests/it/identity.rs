@@ -7,10 +7,7 @@ use std::{collections::HashSet, sync::Arc};
 
 use ::model::event::PersonKey;
 use db::{Arg, Store};
-use identity::index::{
-    Evidence, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex,
-    store_index::{IdentityEvent, OUTBOX},
-};
+use identity::index::{Evidence, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex};
 
 use crate::support::{postgres::Postgres, tables};
 
@@ -330,8 +327,7 @@ mod checks {
         assert_eq!(seen.key, older.key);
         assert_eq!(here.current(&younger.key).await.unwrap(), older.key);
 
-        let rows = database.open().await.read(OUTBOX, &[Arg::Int(10)]).await.unwrap();
-        let events: Vec<IdentityEvent> = rows.iter().map(IdentityEvent::of).collect();
+        let events = identity::repository::changes::unpublished_events(&database.open().await, 10).await.unwrap();
         assert_eq!(events.len(), 1);
         assert_eq!((events[0].kind.as_str(), &events[0].person_key), ("person.merged", &older.key));
         assert_eq!(events[0].other_key, younger.key);

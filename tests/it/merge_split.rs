@@ -41,7 +41,6 @@ on_both! {
     undo_separates_two_single_person_households
     payment_in_flight_during_a_split_follows_its_record
     merge_is_resent_to_a_receiver_that_gets_the_retired_key_later
-    merge_made_by_the_released_version_is_resent_too
     split_notification_waits_for_a_nacked_merge
     record_moved_within_its_batch_is_delivered_with_the_final_key
     two_concurrent_decisions_both_succeed
@@ -302,18 +301,6 @@ async fn merge_undone_before_notification_misassigns_no_record() {
     let routes = town.route_interleaved(vec![payment("b", "m:1")], hold_commits);
     let (events, (), ()) = tokio::join!(Box::pin(routes), Box::pin(publishes), Box::pin(unlocks));
     town.assert_assigned(&[(&events[0], "b/m:1")]).await;
-}
-
-/// The released version runs alongside this one during an upgrade, and writes no revision numbers.
-async fn merge_made_by_the_released_version_is_resent_too(db: Db) {
-    let town = namesakes(db).await;
-    let merged = async {
-        merge(&town).await;
-        town.notify_all().await;
-        town.stewardship.store.write("UPDATE identity_event SET turn = 0", &[]).await.unwrap();
-    };
-    let events = town.route_interleaved(vec![payment("b", "m:1")], merged).await;
-    town.assert_assigned(&[(&events[0], "a/m:1")]).await;
 }
 
 /// The second record looks like the first person until the third arrives in the same batch.

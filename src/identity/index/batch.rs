@@ -174,7 +174,9 @@ impl<'a> Batch<'a> {
         assertion: Assertion<'a>,
         statement: &Arc<Statement>,
         person: PersonNo,
-        (evidence, remarks, is_known): (Evidence, &[&'static str], bool),
+        evidence: Evidence,
+        remarks: &[&'static str],
+        is_known: bool,
     ) {
         let (person, remarks) = (self.root(person), remarks.join(" "));
         let known = LinkedRecord { person, statement: Some(Arc::clone(statement)), remarks: remarks.clone() };

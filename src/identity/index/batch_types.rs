@@ -27,7 +27,7 @@ impl Deref for Assertion<'_> {
 #[derive(Clone)]
 pub(super) struct LinkedRecord {
     pub(super) person: PersonNo,
-    /// The record's current attributes. `None` if an older hub version stored it.
+    /// The record's current attributes. `None` if it was stored in format 1 without a statement.
     pub(super) statement: Option<Arc<Statement>>,
     pub(super) remarks: String,
 }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::{
-    Evidence, PersonQuery, StoreIndex, decision_lock,
+    Evidence, PersonQuery, StoreIndex,
     match_context::{MatchContext, Statement},
     number,
     reassign::RecordMark,
@@ -14,15 +14,9 @@ use super::{
     standard::{NormalisedQuery, RawAttributes},
     write,
 };
-use db::{Arg, Error};
+use crate::repository;
+use db::Error;
 use model::{clock, event::PersonKey};
-
-/// Selects the source records of the mentions. Input rows: person key, record mark and batch index. Follows redirects,
-/// because the person may have been merged since the lookup.
-const SELECT_RECORDS: &str = "SELECT CAST(value ->> 2 AS BIGINT), s.reference_id, s.person_key, s.remarks, w.said_id, w.sealed \
-     FROM {rows} CROSS JOIN source_record s CROSS JOIN statement w \
-     WHERE s.person_key = COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 0), value ->> 0) \
-     AND substr(s.reference_id, 1, length(value ->> 1)) = value ->> 1 AND w.said_id = s.said_id";
 
 /// A mention of a person without an ID number, in a record version that dropped one or more numbers.
 pub struct ClearedNumber {
@@ -48,15 +42,23 @@ impl StoreIndex {
     /// Raises one review task for each mention whose stored record has one of the dropped ID numbers. Idempotent.
     pub(super) async fn review_cleared_numbers(&self, mentions: &[ClearedNumber]) -> Result<(), Error> {
         let mut tx = self.store.begin().await?;
-        decision_lock::lock(&mut tx).await?;
-        let wanted = Arg::rows(mentions.iter().zip(0_i64..).map(|(one, at)| (&one.person, one.record.as_str(), at)));
+        repository::lock_decisions(&mut tx).await?;
+        let wanted: Vec<_> = mentions
+            .iter()
+            .zip(0..)
+            .map(|(one, index)| repository::MentionLookup { person: &one.person, mark: one.record.as_str(), index })
+            .collect();
         let (mut statements, mut tasks) = (BTreeMap::new(), BTreeMap::new());
-        for row in tx.read(SELECT_RECORDS, &[wanted]).await? {
-            let Some(mention) = usize::try_from(row.int(0)).ok().and_then(|at| mentions.get(at)) else { continue };
-            let (record, person, stored) = (row.str(1), row.str(2), self.context.open(row.str(4), row.str(5))?);
+        for row in repository::mentioned_records(&mut tx, &wanted).await? {
+            let Some(mention) = usize::try_from(row.index).ok().and_then(|at| mentions.get(at)) else { continue };
+            let (record, person, stored) = (
+                row.id.as_str(),
+                row.person_key.as_str(),
+                self.context.open(row.statement.id.as_str(), row.statement.sealed.as_str())?,
+            );
             let is_lost = mention.lost.iter().any(|number| stored.attributes.number.as_deref() == Some(number.trim()));
             // A number that is known to be someone else's did not link the record.
-            let id = cleared_review_id(&self.context, record, &stored).filter(|_| is_lost && !row.str(3).contains(OTHER_NAME));
+            let id = cleared_review_id(&self.context, record, &stored).filter(|_| is_lost && !row.remarks.contains(OTHER_NAME));
             let Some(id) = id else { continue };
             let attributes =
                 without_number(&stored.attributes, &NormalisedQuery::of(&mention.query, &self.context.keys).attributes);
@@ -76,9 +78,10 @@ impl StoreIndex {
             statements.insert(statement_id, self.context.seal(&attributes)?);
             tasks.entry(id).or_insert(task);
         }
-        write::execute_rows(&mut tx, write::ADD_STATEMENTS, statements.into_iter().collect(), &[]).await?;
-        write::execute_json_rows(&mut tx, write::ADD_REVIEWS, tasks.into_values().collect(), "id", &[clock::millis().into()])
-            .await?;
+        let statements: Vec<_> =
+            statements.iter_mut().map(|(id, sealed)| repository::NewStatement { id, sealed: std::mem::take(sealed) }).collect();
+        repository::insert_statements(&mut tx, &statements).await?;
+        repository::insert_reviews(&mut tx, &Vec::from_iter(tasks.into_values()), clock::millis()).await?;
         tx.commit().await
     }
 }

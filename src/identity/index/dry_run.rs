@@ -2,6 +2,7 @@
 
 use super::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex, review::ReviewTask};
 use crate::linkage::{Model, RawRecord, Rules};
+use crate::repository;
 use crypto::sha::{framed, sha256};
 use db::{Error, Store};
 use errors::Fault;
@@ -34,9 +35,9 @@ async fn link(index: &StoreIndex, rules: &Rules, raws: &[RawRecord]) -> Result<D
         index.resolve(&batch).await?;
     }
     // Read the final persons, because some records moved after they were resolved.
-    let rows = index.store.read("SELECT person_key FROM source_record ORDER BY CAST(reference AS BIGINT)", &[]).await?;
+    let persons = repository::dry_run_persons(&index.store).await?;
     let reviews = index.reviews(Some("open"), None, i64::MAX).await?;
-    Ok(DryRunResult { persons: rows.iter().map(|row| row.str(0).into()).collect(), reviews })
+    Ok(DryRunResult { persons, reviews })
 }
 
 /// Derives the index keys from the file's contents. The result is reproducible, and a leftover database can be decrypted only

@@ -12,14 +12,8 @@ use super::{
     standard::NormalisedQuery,
     timings::Phase,
 };
-use db::{Arg, Error, Store};
-
-/// Selects the record marks by which events mention persons, under current or retired keys. Input rows: person key and event
-/// ID.
-const SELECT_MENTIONS: &str = "SELECT value ->> 0, e.event_id, e.records FROM {rows} CROSS JOIN person_event e \
-     WHERE e.person_key = value ->> 0 AND e.event_id = value ->> 1 \
-     UNION ALL SELECT value ->> 0, e.event_id, e.records FROM {rows} CROSS JOIN person_redirect r CROSS JOIN person_event e \
-     WHERE r.new_key = value ->> 0 AND e.person_key = r.old_key AND e.event_id = value ->> 1";
+use crate::repository;
+use db::{Error, Store};
 
 /// The normalised queries of a batch, with the resolutions found so far.
 pub(super) struct PartialResolutions {
@@ -45,12 +39,16 @@ impl PartialResolutions {
         let filed = |query: &NormalisedQuery| query.ids().map(|id| stored.by_reference.get_key_value(id));
         let mut wanted = FxHashSet::default();
         for query in unresolved_queries(&self.queries, &self.found) {
-            wanted.extend(filed(query).into_iter().flatten().map(|(_, entry)| (entry.key.as_str(), query.event.as_str())));
+            let event = query.event.as_str();
+            wanted.extend(
+                filed(query).into_iter().flatten().map(|(_, entry)| repository::EventKey { key: entry.key.as_str(), event }),
+            );
         }
-        let rows = if wanted.is_empty() { Vec::new() } else { store.read(SELECT_MENTIONS, &[Arg::rows(wanted)]).await? };
+        let wanted = Vec::from_iter(wanted);
+        let rows = if wanted.is_empty() { Vec::new() } else { repository::filed_mentions(store, &wanted).await? };
         let mut marks: FxHashMap<(&str, &str), Vec<&str>> = FxHashMap::default();
         for row in &rows {
-            marks.entry((row.str(0), row.str(1))).or_default().extend(row.str(2).split_whitespace());
+            marks.entry((row.person_key.as_str(), row.event_id.as_str())).or_default().extend(row.marks.split_whitespace());
         }
         let mut matched = matched.into_iter();
         for (query, found) in self.queries.iter().zip(&mut self.found).filter(|(_, found)| found.is_none()) {
@@ -84,7 +82,7 @@ impl StoreIndex {
             batch.iter().map(|query| NormalisedQuery::of(query, &self.context.keys)).collect();
         let clock = self.timings.lap(Phase::Normalise, clock);
         let mut stored = StoredRecords::read(&self.store, &self.context, &normalised.iter().collect::<Vec<_>>()).await?;
-        let kept = list_positions::filed_positions((&self.store, &self.context), batch, &normalised, &stored).await?;
+        let kept = list_positions::filed_positions(&self.store, &self.context, batch, &normalised, &stored).await?;
         if !kept.is_empty() {
             for (at, replacement) in kept {
                 normalised[at] = replacement;

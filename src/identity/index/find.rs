@@ -3,10 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
 use super::{StoreIndex, golden, number, standard::RawAttributes, zero_numbers};
-use db::{Arg, Error, Row, Store};
+use crate::repository;
+use db::{Error, Store};
 use model::{
     china::text::{compact_upper, comparison_form, mask, visible_text},
     event::PersonKey,
@@ -20,26 +19,14 @@ const SUFFIX_LEN: usize = 4;
 /// person does not block indexing and is retried by every process.
 const UNDECRYPTABLE: &str = "shut";
 
-const SELECT_CURSOR: &str = "SELECT turn, person_key FROM person_find_mark WHERE name = 'last'";
-/// Selects the next changed persons. The cursor is passed as parameters, because with a join PostgreSQL sorts all persons at
-/// each step.
-const NEXT: &str =
-    "SELECT person_key, profile, state, turn FROM person WHERE (turn, person_key) > ($1, $2) ORDER BY turn, person_key LIMIT $3";
-const SELECT_RETRIES: &str = "SELECT p.person_key, p.profile, p.state FROM person_find f CROSS JOIN person p \
-     WHERE f.hash = $1 AND p.person_key = f.person_key LIMIT $2";
-const UPSERT_NAME_HASH: &str = "INSERT INTO person_find (person_key, hash) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
-     ON CONFLICT (person_key) DO UPDATE SET hash = excluded.hash WHERE person_find.hash <> excluded.hash";
-
 /// Returns all current and retired keys of a person, for callers that have a database but no index. An unknown key returns
 /// only itself.
 ///
 /// # Errors
 /// The database failed.
 pub async fn all_keys(store: &Store, key: &str) -> Result<BTreeSet<String>, Error> {
-    let sql = "SELECT old_key, new_key FROM person_redirect \
-               WHERE new_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
-    let rows = store.read(sql, &[key.into()]).await?;
-    Ok(rows.iter().flat_map(|row| [row.text(0), row.text(1)]).chain([key.to_owned()]).collect())
+    let redirects = repository::redirects_of_person(store, key).await?;
+    Ok(redirects.into_iter().flat_map(|redirect| [redirect.old_key, redirect.new_key]).chain([key.to_owned()]).collect())
 }
 
 impl StoreIndex {
@@ -49,36 +36,36 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn index_names(&self) -> Result<bool, Error> {
-        let cursors = self.store.read(SELECT_CURSOR, &[]).await?;
-        let Some(cursor) = cursors.first() else { return Ok(false) };
-        let rows = self.store.read(NEXT, &[cursor.int(0).into(), cursor.text(1).into(), STEP.into()]).await?;
-        let mut hashes: BTreeMap<String, String> = rows.iter().map(|row| (row.text(0), self.hash_of(row))).collect();
+        let Some(cursor) = repository::search_cursor(&self.store).await? else { return Ok(false) };
+        let rows = repository::persons_changed_after(&self.store, cursor.revision, &cursor.key, STEP).await?;
+        let mut hashes: BTreeMap<&str, String> =
+            rows.iter().map(|row| (row.person.key.as_str(), self.hash_of(&row.person))).collect();
         let undecryptable = hashes.values().filter(|hash| *hash == UNDECRYPTABLE).count();
         if undecryptable > 0 {
             tracing::warn!(code = %db::sealed::UNDECRYPTABLE, persons = undecryptable, "persons whose profile cannot be decrypted are missing from the name search");
         }
-        let retries = self.store.read(SELECT_RETRIES, &[UNDECRYPTABLE.into(), STEP.into()]).await?;
-        hashes.extend(retries.iter().map(|row| (row.text(0), self.hash_of(row))).filter(|(_, hash)| hash != UNDECRYPTABLE));
+        let retries = repository::profiles_by_name_hash(&self.store, UNDECRYPTABLE, STEP).await?;
+        hashes.extend(retries.iter().map(|row| (row.key.as_str(), self.hash_of(row))).filter(|(_, hash)| hash != UNDECRYPTABLE));
         if hashes.is_empty() {
             return Ok(false);
         }
         // Write the cursor even if it has not moved. This step may overwrite another process's newer entries, which must then
         // be indexed again.
-        let (revision, key) = rows.last().map_or_else(|| (cursor.int(0), cursor.text(1)), |last| (last.int(3), last.text(0)));
+        let (revision, key) = rows.last().map_or((cursor.revision, &cursor.key), |last| (last.revision, &last.person.key));
+        let hashes: Vec<_> = hashes.iter().map(|(key, hash)| repository::NameHash { key, hash }).collect();
         let mut tx = self.store.begin().await?;
-        tx.execute(UPSERT_NAME_HASH, &[Arg::rows(hashes)]).await?;
-        let sql = "UPDATE person_find_mark SET turn = $1, person_key = $2 WHERE name = 'last'";
-        tx.execute(sql, &[revision.into(), key.into()]).await?;
+        repository::upsert_name_hashes(&mut tx, &hashes).await?;
+        repository::set_search_cursor(&mut tx, revision, key).await?;
         tx.commit().await?;
         Ok(i64::try_from(rows.len()).is_ok_and(|rows| rows == STEP))
     }
 
-    /// Returns the name index hash for a row of person key, profile and state. Empty for an inactive person.
-    fn hash_of(&self, row: &Row) -> String {
-        if row.str(2) != "active" {
+    /// Returns the name index hash of a person. Empty for an inactive person.
+    fn hash_of(&self, person: &repository::SearchablePerson) -> String {
+        if !person.is_active() {
             return String::new();
         }
-        let Ok(golden) = golden::open(&self.context.keys, row.str(1)) else { return UNDECRYPTABLE.to_owned() };
+        let Ok(golden) = golden::open(&self.context.keys, &person.profile) else { return UNDECRYPTABLE.to_owned() };
         let value = |field: &str| golden.0.get(field).map_or("", |surviving| surviving.value.as_str());
         self.name_hash(value("name"), value("id_number"))
     }
@@ -102,10 +89,8 @@ impl StoreIndex {
             return Ok(None);
         }
         let (text, _) = number::classify(number, None, None);
-        let sql = "SELECT person_key FROM person_identifier WHERE number_hash = $1 AND active = 1";
-        let rows = self.store.read(sql, &[self.context.keys.number_hash(&text).into()]).await?;
-        if let Some(row) = rows.first() {
-            return Ok(Some(row.text(0).into()));
+        if let Some(holder) = repository::number_holder(&self.store, &self.context.keys.number_hash(&text)).await? {
+            return Ok(Some(holder));
         }
         Ok(zero_numbers::resolve_claimants(&self.store, &self.context.keys, &[number])
             .await?
@@ -134,9 +119,8 @@ impl StoreIndex {
     /// The database failed.
     pub async fn keys_of(&self, key: &PersonKey) -> Result<Vec<PersonKey>, Error> {
         let key = self.current(key).await?;
-        let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 ORDER BY at, old_key";
-        let former = self.store.read(sql, &[key.as_str().into()]).await?;
-        Ok(former.iter().map(|row| row.text(0).into()).chain([key]).collect())
+        let former = repository::former_keys(&self.store, &key).await?;
+        Ok(former.into_iter().map(|former| former.key).chain([key]).collect())
     }
 
     /// Maximum number of results of [`Self::by_name`]. The limit covers the whole province, even for an officer of one
@@ -154,8 +138,7 @@ impl StoreIndex {
             return Ok(Vec::new());
         }
         self.index_names().await?;
-        let sql = "SELECT person_key FROM person_find WHERE hash = $1 ORDER BY person_key LIMIT $2";
-        Ok(self.store.read(sql, &[hash.into(), Self::MAX_NAMESAKES.into()]).await?.iter().map(|row| row.text(0).into()).collect())
+        repository::keys_by_name_hash(&self.store, &hash, Self::MAX_NAMESAKES).await
     }
 
     /// Returns masked names for display in lists, by requested key. The name is empty if the person's profile cannot be
@@ -164,19 +147,17 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn masked_names<'a>(&self, keys: impl Iterator<Item = &'a str>) -> Result<BTreeMap<String, String>, Error> {
-        let rows: Vec<Value> = keys.filter(|key| !key.is_empty()).map(|key| json!([key])).collect();
-        if rows.is_empty() {
+        let keys: Vec<&str> = keys.filter(|key| !key.is_empty()).collect();
+        if keys.is_empty() {
             return Ok(BTreeMap::new());
         }
-        let sql = "SELECT value ->> 0, p.profile FROM {rows} LEFT JOIN person_redirect r ON r.old_key = value ->> 0 \
-                   JOIN person p ON p.person_key = COALESCE(r.new_key, value ->> 0)";
         let mut names = BTreeMap::new();
-        for row in self.store.read(sql, &[Arg::from(&Value::Array(rows))]).await? {
-            let name = match golden::open(&self.context.keys, row.str(1)) {
+        for profile in repository::profiles(&self.store, &keys).await? {
+            let name = match golden::open(&self.context.keys, &profile.sealed) {
                 Ok(golden) => golden.0.get("name").map(|name| mask(&name.value)),
                 Err(_) => Some(String::new()),
             };
-            names.extend(name.map(|name| (row.text(0), name)));
+            names.extend(name.map(|name| (profile.key, name)));
         }
         Ok(names)
     }
@@ -225,7 +206,7 @@ mod tests {
         assert_eq!(index.by_name("王芳", "0108").await.unwrap(), keys[..1]);
     }
 
-    /// A dummy number stored by an earlier version must not find its holder or make the real number look like a second one.
+    /// A dummy number stored in format 1 or 2 must not find its holder or make the real number look like a second one.
     #[tokio::test]
     async fn a_stored_dummy_number_belongs_to_nobody() {
         let (dummy, real) = ("220171190001010027", "220171201001010108");

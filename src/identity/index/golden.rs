@@ -88,7 +88,8 @@ pub(super) fn seal(keys: &IdentityKeys, golden: &GoldenRecord) -> Result<String,
     keys.seal(PROFILE, &serde_json::to_string(golden).unwrap_or_default())
 }
 
-/// Decrypts a golden record. A record from an older hub version reads as empty until the person's next update.
+/// Decrypts a golden record. A profile of format 1 may have another shape, and reads as empty until the person's
+/// next update.
 pub(super) fn open(keys: &IdentityKeys, sealed: &str) -> Result<GoldenRecord, Error> {
     Ok(serde_json::from_str(&keys.open(PROFILE, sealed)?).unwrap_or_default())
 }

@@ -8,8 +8,9 @@ mod matcher;
 
 use std::collections::BTreeMap;
 
-use super::{IdentityKeys, decision_lock, write};
-use db::{Arg, Error, Store, Tx};
+use super::IdentityKeys;
+use crate::repository;
+use db::{Error, Store, Tx};
 use model::{
     clock,
     event::{EventId, PersonKey, System},
@@ -35,20 +36,6 @@ pub struct Family {
 /// Identifies a family by its source system and that system's own ID for it.
 pub type FamilyRef = (System, String);
 
-const PUT_HOUSEHOLDS: &str = "INSERT INTO household (household_key, division, head_key, changed_at) \
-     SELECT value ->> 0, value ->> 1, value ->> 2, $2 FROM {rows} WHERE 1 = 1 \
-     ON CONFLICT (household_key) DO UPDATE SET division = excluded.division, head_key = excluded.head_key, changed_at = excluded.changed_at";
-const PUT_SOURCES: &str = "INSERT INTO household_source (source_id, household_key, system, event_id, at) \
-     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, $2 FROM {rows} WHERE 1 = 1 \
-     ON CONFLICT (source_id) DO UPDATE SET household_key = excluded.household_key, event_id = excluded.event_id, at = excluded.at, \
-     deleted = 0";
-const DELETE: &str = "UPDATE household_source SET deleted = 1 FROM {rows} WHERE source_id = value ->> 0";
-const SELECT_KEYS: &str =
-    "SELECT f.source_id, f.household_key FROM {rows} CROSS JOIN household_source f WHERE f.source_id = value ->> 0";
-const CLEAR: &str = "DELETE FROM household_member WHERE source_id IN (SELECT value ->> 0 FROM {rows})";
-const PUT_MEMBERS: &str = "INSERT INTO household_member (source_id, person_key, relation) \
-     SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows}";
-
 /// Stores family descriptions and returns the household key of each.
 pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Family]) -> Result<Vec<String>, Error> {
     if families.is_empty() {
@@ -57,9 +44,9 @@ pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Fami
     let families: Vec<(String, &Family)> =
         families.iter().map(|family| (source_id(keys, &family.system, &family.reference), family)).collect();
     let mut tx = store.begin().await?;
-    decision_lock::lock_households(&mut tx).await?;
+    repository::lock_households(&mut tx).await?;
     let mut matcher = HouseholdMatcher::load(&mut tx, &families).await?;
-    write::execute_rows(&mut tx, CLEAR, matcher.sources.keys().collect(), &[]).await?;
+    repository::clear_members(&mut tx, matcher.sources.keys().collect()).await?;
     let found = matcher.assign_all(keys, &families);
     put(&mut tx, &families, &found).await?;
     tx.commit().await?;
@@ -73,26 +60,21 @@ pub(super) async fn look_up_keys(
     families: &[FamilyRef],
 ) -> Result<Vec<Option<String>>, Error> {
     let sources: Vec<String> = families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect();
-    let rows = store.read(SELECT_KEYS, &[Arg::rows(&sources)]).await?;
-    let filed: BTreeMap<&str, String> = rows.iter().map(|row| (row.str(0), row.text(1))).collect();
-    Ok(sources.iter().map(|source| filed.get(source.as_str()).cloned()).collect())
+    let filed = repository::filed_families(store, &sources).await?;
+    let filed: BTreeMap<String, String> = filed.into_iter().map(|family| (family.source_id, family.household_key)).collect();
+    Ok(sources.iter().map(|source| filed.get(source).cloned()).collect())
 }
 
 pub(super) async fn delete(store: &Store, keys: &IdentityKeys, families: &[FamilyRef]) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    decision_lock::lock_households(&mut tx).await?;
-    write::execute_rows(
-        &mut tx,
-        DELETE,
-        families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect(),
-        &[],
-    )
-    .await?;
+    repository::lock_households(&mut tx).await?;
+    let sources = families.iter().map(|(system, reference)| source_id(keys, system, reference)).collect();
+    repository::mark_families_deleted(&mut tx, sources).await?;
     tx.commit().await
 }
 
 async fn put(tx: &mut Tx, families: &[(String, &Family)], found: &[String]) -> Result<(), Error> {
-    let now = [Arg::Int(clock::millis())];
+    let now = clock::millis();
     // One SQL statement cannot touch a row twice. Keep the batch's last version of a family, and the first entry of a member
     // who is listed twice.
     let (mut households, mut sources, mut members) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
@@ -103,10 +85,24 @@ async fn put(tx: &mut Tx, families: &[(String, &Family)], found: &[String]) -> R
     for (source, (_, family)) in &sources {
         members.extend(family.members.iter().rev().map(|(member, relation)| ((*source, member), relation)));
     }
-    let sources = sources.into_iter().map(|(source, (key, family))| (source, key, &family.system, &family.event)).collect();
-    write::execute_rows(tx, PUT_HOUSEHOLDS, households.into_iter().collect(), &now).await?;
-    write::execute_rows(tx, PUT_SOURCES, sources, &now).await?;
-    write::execute_rows(tx, PUT_MEMBERS, members.into_iter().collect(), &[]).await
+    let households: Vec<_> =
+        households.into_iter().map(|(key, (division, head))| repository::NewHousehold { key, division, head }).collect();
+    let sources: Vec<_> = sources
+        .into_iter()
+        .map(|(source_id, (household_key, family))| repository::NewFamily {
+            source_id,
+            household_key,
+            system: family.system.as_str(),
+            event: family.event.as_str(),
+        })
+        .collect();
+    let members: Vec<_> = members
+        .into_iter()
+        .map(|((source_id, person), relation)| repository::NewMember { source_id, person, relation })
+        .collect();
+    repository::upsert_households(tx, &households, now).await?;
+    repository::upsert_families(tx, &sources, now).await?;
+    repository::insert_members(tx, &members).await
 }
 
 fn source_id(keys: &IdentityKeys, system: &System, reference: &str) -> String {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::repository;
 use crypto::{
     cipher::Cipher,
     fast_hex::hexed,
@@ -13,6 +14,9 @@ use settings::keys::Keys;
 
 /// Error code: the keys in use are not those that the index was created with, so a stored value cannot be decrypted.
 pub const WRONG_KEY: Code = Code::new(5002);
+
+/// Encryption purpose of the key check value.
+pub(super) const CHECK: &str = "check";
 
 /// How often a running process checks that its keys are still valid.
 const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -33,7 +37,7 @@ pub struct IdentityKeys {
 
 /// All encryption purposes of the index. The purpose is authenticated along with each value.
 pub const PURPOSES: [&str; 4] =
-    [super::match_context::NUMBER, super::match_context::STATEMENT_PURPOSE, super::golden::PROFILE, super::store_index::CHECK];
+    [super::match_context::NUMBER, super::match_context::STATEMENT_PURPOSE, super::golden::PROFILE, CHECK];
 
 impl IdentityKeys {
     /// Creates the keys from raw bytes. Both must be random and kept for the life of the index.
@@ -88,10 +92,9 @@ impl IdentityKeys {
     /// # Errors
     /// The keys do not match, or the database failed.
     pub async fn verify_against(&self, store: &db::Store) -> Result<(), db::Error> {
-        let sql = "SELECT sealed, name FROM identity_key_check WHERE name IN ('aes', 'aes-next') ORDER BY name";
-        for row in store.read_if_exists("identity_key_check", sql, &[]).await? {
-            match self.open(super::store_index::CHECK, row.str(0)) {
-                Err(_) if row.str(1) == "aes-next" => {
+        for check in repository::encryption_key_checks(store).await? {
+            match self.open(CHECK, &check.sealed) {
+                Err(_) if check.name == "aes-next" => {
                     let fault = Fault::new(WRONG_KEY, "a key rotation has begun, and this file lacks the new keys");
                     return Err(db::Error::Incompatible(Box::new(fault.hint("use the file that `civilhub keys rotate` wrote"))));
                 }
@@ -107,8 +110,8 @@ impl IdentityKeys {
         loop {
             tokio::time::sleep(KEY_CHECK_INTERVAL).await;
             // Database failures are reported elsewhere.
-            let rows = store.read("SELECT sealed FROM identity_key_check WHERE name = 'aes'", &[]).await.unwrap_or_default();
-            if rows.iter().any(|row| self.open(super::store_index::CHECK, row.str(0)).is_err()) {
+            let check = repository::current_key_check(store).await.unwrap_or_default();
+            if check.is_some_and(|sealed| self.open(CHECK, &sealed).is_err()) {
                 let fault = Fault::new(WRONG_KEY, "the database's keys were rotated while this process still had the old ones");
                 return fault.hint("restart it with the new key file, then run `civilhub ledger verify` (see docs/keys.md)");
             }
@@ -129,9 +132,7 @@ impl IdentityKeys {
     /// The keys do not match, or the database failed.
     pub async fn begin_rotation(&self, store: &db::Store) -> Result<(), db::Error> {
         self.verify_against(store).await?;
-        let sql = "INSERT INTO identity_key_check (name, sealed) VALUES ('aes-next', $1) \
-                   ON CONFLICT (name) DO UPDATE SET sealed = excluded.sealed";
-        store.write(sql, &[self.seal(super::store_index::CHECK, "next")?.into()]).await.map(drop)
+        repository::set_next_key_check(store, self.seal(CHECK, "next")?).await
     }
 
     /// Decrypts a value from [`Self::seal`], with the current or the previous key.
@@ -191,7 +192,7 @@ mod tests {
     async fn a_half_reencrypted_database_needs_both_keys() {
         let dir = tempfile::tempdir().unwrap();
         let (store, mut old) = (db::Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
-        let check = IdentityKeys::of(&old).seal(super::super::store_index::CHECK, "first").unwrap();
+        let check = IdentityKeys::of(&old).seal(CHECK, "first").unwrap();
         store.write("INSERT INTO identity_key_check (name, sealed) VALUES ('aes', $1)", &[check.into()]).await.unwrap();
         let fits = async |keys: &Keys| IdentityKeys::of(keys).verify_against(&store).await.is_ok();
         for _ in 0..2 {

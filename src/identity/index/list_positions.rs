@@ -43,7 +43,8 @@ struct MemberList<'a> {
 /// Finds the queries whose member is filed under a different list position. Returns each one's batch index, and the query
 /// normalised with the filed position.
 pub(super) async fn filed_positions(
-    (store, context): (&Store, &MatchContext),
+    store: &Store,
+    context: &MatchContext,
     batch: &[PersonQuery],
     normalised: &[NormalisedQuery],
     stored: &StoredRecords,

@@ -27,7 +27,8 @@ use crate::linkage::{
     engine::MIN_SHARED_KEYS,
     trailing_zeros::linkable_number,
 };
-use db::{Arg, Error, Tx};
+use crate::repository;
+use db::{Error, Tx};
 use person_states::load_states;
 
 pub(super) use person_states::{PAGE, read, read_one};
@@ -40,13 +41,11 @@ const MAX_CANDIDATES: usize = 8;
 /// two ID numbers need more in common to be one citizen's, such as a home or more of the name.
 const SAME_BIRTH_DATE_KEYS: u32 = 3;
 
-const SELECT_SURNAMES: &str =
-    "SELECT g.number_hash, g.surname FROM {rows} CROSS JOIN number_giver g WHERE g.number_hash = value ->> 0";
-
 /// Builds a batch with all persons that its queries may refer to.
 pub(super) async fn load<'a>(
     tx: &mut Tx,
-    (context, index): (&'a MatchContext, &MemoryIndex),
+    context: &'a MatchContext,
+    index: &MemoryIndex,
     queries: &[(&NormalisedQuery, Arc<Statement>)],
     stored: &StoredRecords,
 ) -> Result<Batch<'a>, Error> {
@@ -55,14 +54,14 @@ pub(super) async fn load<'a>(
     let mut persons: BTreeSet<u32> = filed.values().map(|person| index.root(*person)).collect();
     persons.extend(queries.iter().filter_map(|(queries, _)| index.holder(&queries.evidence()?.hash)));
     let mut states = BTreeMap::new();
-    load_states(tx, (context, index), persons, &mut states).await?;
+    load_states(tx, context, index, persons, &mut states).await?;
     statements.extend(disputed(index, &statements, &states));
     let near = neighbours(index, &statements, &states);
-    load_states(tx, (context, index), near, &mut states).await?;
+    load_states(tx, context, index, near, &mut states).await?;
     // A number ending in 000 links only if no twin has it too, so load everyone who gives it.
     let (crowded, others): (Vec<u64>, Vec<u64>) =
         zero_numbers(&context.rules, &statements, &states).into_iter().partition(|number| index.is_crowded(*number));
-    load_states(tx, (context, index), index.persons_with_numbers(others.into_iter()), &mut states).await?;
+    load_states(tx, context, index, index.persons_with_numbers(others.into_iter()), &mut states).await?;
     let mut batch = Batch::new(context, index.last);
     batch.engine.crowded.extend(crowded);
     // Add persons oldest first, because the older one keeps the key in a merge.
@@ -77,9 +76,9 @@ pub(super) async fn load<'a>(
             batch.by_number.insert(number.hash.clone(), person);
         }
     }
-    for (reference, StoredRecord { remarks, attributes: said, statement_id: said_id, key }) in &stored.by_reference {
+    for (reference, StoredRecord { remarks, attributes, statement_id, key }) in &stored.by_reference {
         if let Some(person) = filed.get(key).copied().and_then(at) {
-            let statement = said.as_ref().map(|said| context.statement(said_id, said));
+            let statement = attributes.as_ref().map(|attributes| context.statement(statement_id, attributes));
             let linked = LinkedRecord { person, statement, remarks: remarks.clone() };
             batch.by_reference.insert(reference.clone(), linked);
         }
@@ -97,8 +96,8 @@ pub(super) async fn load<'a>(
 async fn load_surnames(tx: &mut Tx, batch: &mut Batch<'_>, statements: &[Arc<Statement>]) -> Result<(), Error> {
     let numbers = batch.track_unowned_numbers(statements.iter().map(|statement| &**statement));
     if !numbers.is_empty() {
-        for row in tx.read(SELECT_SURNAMES, &[Arg::rows(numbers)]).await? {
-            batch.add_surname(row.str(0), row.str(1));
+        for seen in repository::number_surnames(tx, &numbers).await? {
+            batch.add_surname(&seen.number_hash, &seen.surname);
         }
     }
     Ok(())

@@ -5,7 +5,7 @@ mod change;
 mod claims;
 mod correct;
 mod followup_reviews;
-mod legacy_merge_log;
+
 mod merged_numbers;
 mod nameless;
 mod rebuild;
@@ -17,13 +17,15 @@ mod sides;
 mod split;
 mod undo;
 
-pub use change::{Change, NO_CHANGE};
+pub use crate::repository::changes::Change;
+pub use change::NO_CHANGE;
 pub use correct::NO_CORRECTION;
 pub use split::SplitResult;
 pub use undo::{ALREADY_UNDONE, HAS_DEPENDENTS, Undone};
 
 use super::{StoreIndex, decision_lock, write};
-use db::{Arg, Tx};
+use crate::repository::{self, Reader};
+use db::Tx;
 use errors::{Code, Fault};
 use model::{clock, event::PersonKey};
 use telemetry::log::redact_numbers;
@@ -57,29 +59,13 @@ pub struct Merged {
     pub change: String,
 }
 
-const CURRENT: &str = "SELECT p.person_key, p.seq FROM person p WHERE p.state = 'active' \
-     AND p.person_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
-const NAMES: &str =
-    "(SELECT person_key FROM person WHERE person_key = $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1)";
-const OTHER_NAMES: &str =
-    "(SELECT person_key FROM person WHERE person_key = $2 UNION SELECT old_key FROM person_redirect WHERE new_key = $2)";
-const INSERT_CANNOT_LINK: &str = "INSERT INTO cannot_link (one_key, other_key, reason, at, lifted_at) VALUES ($1, $2, $3, $4, 0) \
-     ON CONFLICT (one_key, other_key) DO UPDATE SET reason = excluded.reason, at = excluded.at, lifted_at = 0";
-/// Pins the records of two persons after a manual decision, so that the index never moves them automatically. Routers notice
-/// the new revision (`turn`).
-const PIN: [&str; 2] = [
-    "UPDATE source_record SET pinned = 1 WHERE person_key IN ($1, $2) AND pinned = 0",
-    "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') WHERE person_key IN ($1, $2)",
-];
-
 impl StoreIndex {
     /// Takes the decision lock until the transaction ends, and returns the current key and sequence number of the person with
     /// `key`.
     pub(super) async fn lock_person(&self, tx: &mut Tx, key: &PersonKey) -> Result<(PersonKey, i64), Fault> {
-        decision_lock::lock_and_increment(tx).await.map_err(|error| error.fault())?;
-        let rows = tx.read(CURRENT, &[Arg::from(key.as_str())]).await.map_err(|error| error.fault())?;
-        let found = rows.first().map(|row| (PersonKey::from(row.text(0)), row.int(1)));
-        found.ok_or_else(|| no_person(key))
+        repository::lock_and_increment(tx).await.map_err(|error| error.fault())?;
+        let found = repository::active_person(Reader::Tx(tx), key).await.map_err(|error| error.fault())?;
+        found.map(|person| (person.key, person.seq)).ok_or_else(|| no_person(key))
     }
 
     /// Merges two persons. The older key survives and the other becomes a redirect. A manual merge is allowed even if each
@@ -105,13 +91,14 @@ impl StoreIndex {
                 fault.hint("`identity merge`, `review accept` and `review correct` override that decision with `--despite`")
             );
         }
-        self.lift_cannot_link(tx, &one.0, &other.0).await?;
+        repository::lift_cannot_links(tx, &one.0, &other.0, clock::millis()).await.map_err(|error| error.fault())?;
         pin(tx, &one.0, &other.0).await?;
         let (new, old) = if one.1 < other.1 { (one, other) } else { (other, one) };
         let at = decision_lock::next_timestamp(tx).await.map_err(|error| error.fault())?;
-        let row = write::retired_row(old.0.as_str(), new.0.as_str(), "hand", &decision.event, at);
-        let change = row["id"].as_str().unwrap_or_default().to_owned();
-        write::retire(tx, vec![row]).await.map_err(|error| error.fault())?;
+        let merge =
+            repository::Retirement { old: old.0.as_str(), new: new.0.as_str(), reason: "hand", event: &decision.event, at };
+        let change = merge.change_id();
+        write::retire(tx, vec![merge]).await.map_err(|error| error.fault())?;
         self.rebuild(tx, &[&new.0]).await?;
         Ok(Merged { person_key: new.0, retired_key: old.0, change })
     }
@@ -123,8 +110,7 @@ impl StoreIndex {
     pub async fn mark_different(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey, reason: &str) -> Result<(), Fault> {
         pin(tx, one, other).await?;
         let (one, other) = if one <= other { (one, other) } else { (other, one) };
-        let args = [one.as_str().into(), other.as_str().into(), reason.into(), clock::millis().into()];
-        tx.execute(INSERT_CANNOT_LINK, &args).await.map(|_| ()).map_err(|error| error.fault())
+        repository::upsert_cannot_link(tx, one, other, reason, clock::millis()).await.map_err(|error| error.fault())
     }
 
     async fn are_marked_different(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
@@ -133,25 +119,7 @@ impl StoreIndex {
 
     /// Returns the reasons why two persons are marked as different. Empty if they are not.
     async fn cannot_link_reasons(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<Vec<String>, Fault> {
-        let sql = format!("SELECT reason FROM cannot_link WHERE lifted_at = 0 AND {}", pair());
-        let rows = tx.read(&sql, &[one.as_str().into(), other.as_str().into()]).await;
-        rows.map(|rows| rows.iter().map(|row| row.text(0)).collect()).map_err(|error| error.fault())
-    }
-
-    /// Returns the reason of a manual "different persons" mark that a merge lifted at or before `at`.
-    async fn overruled(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey, at: i64) -> Result<Option<String>, Fault> {
-        let sql = format!(
-            "SELECT reason FROM cannot_link WHERE lifted_at BETWEEN 1 AND $3 AND reason IN ('review', 'split') AND {}",
-            pair()
-        );
-        let rows = tx.read(&sql, &[one.as_str().into(), other.as_str().into(), at.into()]).await;
-        rows.map(|rows| rows.first().map(|row| row.text(0))).map_err(|error| error.fault())
-    }
-
-    async fn lift_cannot_link(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {
-        let sql = format!("UPDATE cannot_link SET lifted_at = $3 WHERE lifted_at = 0 AND {}", pair());
-        let args = [one.as_str().into(), other.as_str().into(), clock::millis().into()];
-        tx.execute(&sql, &args).await.map(|_| ()).map_err(|error| error.fault())
+        repository::cannot_link_reasons(tx, one, other).await.map_err(|error| error.fault())
     }
 
     /// Recomputes a person from their source records.
@@ -160,16 +128,11 @@ impl StoreIndex {
     }
 }
 
+/// Pins the records of two persons after a manual decision, so that the index never moves them automatically. Routers notice
+/// the new revision.
 async fn pin(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {
-    for sql in PIN {
-        tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map_err(|error| error.fault())?;
-    }
-    Ok(())
-}
-
-/// Returns an SQL condition on `cannot_link` that matches persons `$1` and `$2` under any of their keys, in either order.
-fn pair() -> String {
-    format!("((one_key IN {NAMES} AND other_key IN {OTHER_NAMES}) OR (one_key IN {OTHER_NAMES} AND other_key IN {NAMES}))")
+    repository::pin_records_of_pair(tx, one, other).await.map_err(|error| error.fault())?;
+    repository::touch_persons(tx, one, other).await.map_err(|error| error.fault())
 }
 
 /// Builds the error for an unknown person key. Digits are redacted, because the user may have typed a citizen's ID number.

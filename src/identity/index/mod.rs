@@ -50,6 +50,7 @@ mod source_records;
 pub mod standard;
 pub mod store_index;
 pub mod timings;
+pub mod upgrade;
 mod write;
 pub mod zero_numbers;
 

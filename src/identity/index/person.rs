@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
 use super::{
     StoreIndex,
     golden::{self, GoldenRecord},
@@ -12,7 +10,8 @@ use super::{
     standard::RawAttributes,
     zero_numbers,
 };
-use db::{Arg, Error};
+use crate::repository;
+use db::Error;
 use model::{china::text::mask_field, event::PersonKey};
 
 /// A source record of a person, with the history of its attributes.
@@ -66,12 +65,6 @@ pub struct Person {
     pub open_reviews: Vec<String>,
 }
 
-const RECORDS: &str = "SELECT s.reference_id, s.system, s.reference, s.first_key, s.evidence, s.event_id, s.linked_at, s.remarks, \
-     t.sealed FROM source_record s LEFT JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1 \
-     ORDER BY s.linked_at, s.reference_id";
-const HISTORY: &str = "SELECT h.reference_id, h.at, t.sealed FROM source_record s JOIN said h ON h.reference_id = s.reference_id \
-     JOIN statement t ON t.said_id = h.said_id WHERE s.person_key = $1 ORDER BY h.at, h.said_id";
-
 impl StoreIndex {
     /// Loads a person by a current or retired key.
     ///
@@ -79,28 +72,22 @@ impl StoreIndex {
     /// The database failed.
     pub async fn person(&self, key: &PersonKey) -> Result<Option<Person>, Error> {
         let key = self.current(key).await?;
-        let rows = self.store.read("SELECT profile FROM person WHERE person_key = $1", &[key.as_str().into()]).await?;
-        let Some(row) = rows.first() else { return Ok(None) };
-        let golden = golden::open(&self.context.keys, &row.text(0))?;
+        let Some(profile) = repository::profile(&self.store, &key).await? else { return Ok(None) };
+        let golden = golden::open(&self.context.keys, &profile)?;
         let records = self.records(&key).await?;
-        let former = "SELECT old_key, at FROM person_redirect WHERE new_key = $1 ORDER BY at, old_key";
-        let former = self.store.read(former, &[key.as_str().into()]).await?;
-        let former_keys: Vec<(PersonKey, i64)> = former.iter().map(|row| (row.text(0).into(), row.int(1))).collect();
-        let different = self.marked_different(&key, &former_keys).await?;
-        let reviews =
-            "SELECT id FROM review_item WHERE state = 'open' AND (person_key = $1 OR other_key = $1) ORDER BY opened_at, id";
-        let reviews = self.store.read(reviews, &[key.as_str().into()]).await?;
+        let former = repository::former_keys(&self.store, &key).await?;
+        let former_keys: Vec<(PersonKey, i64)> = former.into_iter().map(|former| (former.key, former.at)).collect();
+        let keys: Vec<&PersonKey> = former_keys.iter().map(|(key, _)| key).chain([&key]).collect();
+        let different = repository::marked_different_from(&self.store, &keys).await?;
+        let open_reviews = repository::open_task_ids(&self.store, &key).await?;
         let numbers = self.numbers(&key, &golden).await?;
-        let open_reviews = reviews.iter().map(|row| row.text(0)).collect();
         Ok(Some(Person { key, former_keys, golden, numbers, records, marked_different: different, open_reviews }))
     }
 
     async fn numbers(&self, key: &PersonKey, golden: &GoldenRecord) -> Result<Vec<(String, String, i64)>, Error> {
-        let sql = "SELECT number, class, since FROM person_identifier WHERE person_key = $1 AND active = 1 \
-                   ORDER BY since, class, number_hash";
         let mut numbers = Vec::new();
-        for row in self.store.read(sql, &[key.as_str().into()]).await? {
-            numbers.push((self.context.keys.open(match_context::NUMBER, &row.text(0))?, row.text(1), row.int(2)));
+        for held in repository::held_numbers(&self.store, key).await? {
+            numbers.push((self.context.keys.open(match_context::NUMBER, &held.sealed)?, held.class, held.since));
         }
         numbers.retain(|(number, ..)| !is_dummy(number));
         if let Some((number, value)) = zero_numbers::of_golden(golden).zip(golden.0.get("id_number"))
@@ -112,34 +99,25 @@ impl StoreIndex {
         Ok(numbers)
     }
 
-    async fn marked_different(&self, key: &PersonKey, former: &[(PersonKey, i64)]) -> Result<Vec<PersonKey>, Error> {
-        let names: Value = former.iter().map(|(key, _)| key).chain([key]).map(|key| json!({"k": key})).collect();
-        let sql = "SELECT DISTINCT COALESCE(r.new_key, o.k) FROM (\
-             SELECT other_key AS k FROM cannot_link JOIN {rows} ON one_key = value ->> 'k' WHERE lifted_at = 0 \
-             UNION SELECT one_key FROM cannot_link JOIN {rows} ON other_key = value ->> 'k' WHERE lifted_at = 0) AS o \
-             LEFT JOIN person_redirect r ON r.old_key = o.k ORDER BY 1";
-        Ok(self.store.read(sql, &[Arg::from(&names)]).await?.iter().map(|row| row.text(0).into()).collect())
-    }
-
     /// Loads the source records of a person, oldest first.
     ///
     /// # Errors
     /// The database failed.
     pub async fn records(&self, key: &PersonKey) -> Result<Vec<SourceRecord>, Error> {
         let mut history: BTreeMap<String, Vec<(i64, RawAttributes)>> = BTreeMap::new();
-        for row in self.store.read(HISTORY, &[key.as_str().into()]).await? {
-            let attributes = self.context.unseal(&row.text(2))?;
-            history.entry(row.text(0)).or_default().push((row.int(1), attributes));
+        for version in repository::record_versions(&self.store, key).await? {
+            let attributes = self.context.unseal(&version.sealed)?;
+            history.entry(version.record_id).or_default().push((version.at, attributes));
         }
         let mut records = Vec::new();
-        for row in self.store.read(RECORDS, &[key.as_str().into()]).await? {
-            let attributes = match row.optional_text(8) {
+        for row in repository::record_details(&self.store, key).await? {
+            let attributes = match row.sealed {
                 Some(sealed) => self.context.unseal(&sealed)?,
                 None => RawAttributes::default(),
             };
-            let mut record = SourceRecord::unlinked(row.text(0), row.text(1), row.text(2), attributes);
-            (record.first_key, record.evidence, record.event_id) = (row.text(3), row.text(4), row.text(5));
-            (record.linked_at, record.remarks) = (row.int(6), row.text(7));
+            let mut record = SourceRecord::unlinked(row.id, row.system, row.reference, attributes);
+            (record.first_key, record.evidence, record.event_id) = (row.first_key, row.evidence, row.event_id);
+            (record.linked_at, record.remarks) = (row.linked_at, row.remarks);
             record.history = history.remove(&record.id).unwrap_or_default();
             records.push(record);
         }

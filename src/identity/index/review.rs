@@ -15,7 +15,8 @@ use super::{
     manual::SplitResult,
     remark::{NUMBER_EMPTIED, OTHER_NAME, TWO_NUMBERS},
 };
-use db::{Error, Row};
+use crate::repository::{self, ReviewFilter, ReviewOrder};
+use db::Error;
 use errors::{Code, Fault};
 use model::event::PersonKey;
 
@@ -69,49 +70,41 @@ pub struct ReviewTask {
     pub(super) said_id: String,
 }
 
-const COLUMNS: &str = "id, reason, state, person_key, other_key, system, event_id, tenths, fields, model, decision, note, opened_at, \
-     postponed_at, closed_at, reference_id, said_id";
-/// SQL expression for `ReviewTask::stake`, selected after [`COLUMNS`].
-const STAKE: &str = "(SELECT COUNT(DISTINCT l.object_id) FROM fact_link l JOIN fact f ON f.object_id = l.object_id AND f.deleted = 0 \
-     WHERE l.kind = 'person' AND l.gone = 0 AND l.value IN (SELECT review_item.person_key UNION ALL SELECT review_item.other_key \
-     UNION ALL SELECT d.old_key FROM person_redirect d WHERE d.new_key IN (review_item.person_key, review_item.other_key)) \
-     AND f.dataset IN ('assistance-case', 'assistance-payment', 'medical-settlement', 'welfare-entitlement'))";
 /// Number of highest-scoring tasks that are ranked by what is at stake.
 const MAX_RANKED: i64 = 2_000;
-const BY_SCORE: &str = "postponed_at, tenths DESC, opened_at";
 
 impl ReviewTask {
-    fn of(row: &Row) -> Self {
+    fn of(repository::RankedReview { task: row, stake }: repository::RankedReview) -> Self {
         #[allow(clippy::cast_precision_loss, reason = "tenths of a bit are small")]
-        let bits = row.int(7) as f64 / 10.0;
-        let (reason, fields) = (row.text(1), serde_json::from_str::<Value>(&row.text(8)).unwrap_or_default());
+        let bits = row.tenths as f64 / 10.0;
+        let (reason, fields) = (row.reason, serde_json::from_str::<Value>(&row.fields).unwrap_or_default());
         let scored = fields.as_array().into_iter().flatten();
         let scored =
             scored.filter_map(|field| Some((field["field"].as_str()?, field["level"].as_str()?, field["tenths"].as_i64()? > 0)));
         let why = explain_review(&reason, scored);
         Self {
-            id: row.text(0),
+            id: row.id,
             reason,
-            state: row.text(2),
-            person_key: row.text(3).into(),
-            other_key: row.text(4).into(),
-            system: row.text(5),
-            event_id: row.text(6),
+            state: row.state,
+            person_key: row.person_key,
+            other_key: row.other_key,
+            system: row.system,
+            event_id: row.event_id,
             bits,
-            stake: row.int(17),
+            stake,
             why,
             fields,
-            model: row.text(9),
-            decision: row.text(10),
-            note: row.text(11),
-            opened_at: row.int(12),
-            postponed_at: row.int(13),
-            closed_at: row.int(14),
+            model: row.model,
+            decision: row.decision,
+            note: row.note,
+            opened_at: row.opened_at,
+            postponed_at: row.postponed_at,
+            closed_at: row.closed_at,
             change: String::new(),
             parted: None,
             alike: Vec::new(),
-            reference_id: row.text(15),
-            said_id: row.text(16),
+            reference_id: row.record_id,
+            said_id: row.statement_id,
         }
     }
 
@@ -152,12 +145,8 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn reviews(&self, state: Option<&str>, reason: Option<&str>, limit: i64) -> Result<Vec<ReviewTask>, Error> {
-        self.ranked_by_stake(
-            [state.unwrap_or_default(), reason.unwrap_or_default(), ""],
-            (BY_SCORE, MAX_RANKED.max(limit)),
-            limit,
-        )
-        .await
+        let (state, reason) = (state.unwrap_or_default(), reason.unwrap_or_default());
+        self.ranked_by_stake(&ReviewFilter { state, reason, ..by_score("", limit) }).await
     }
 
     /// Lists the open review tasks of a division, given as a code prefix, in the order of [`Self::reviews`].
@@ -165,7 +154,7 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn reviews_in(&self, division: &str, limit: i64) -> Result<Vec<ReviewTask>, Error> {
-        self.ranked_by_stake(["open", "", division], (BY_SCORE, MAX_RANKED.max(limit)), limit).await
+        self.ranked_by_stake(&by_score(division, limit)).await
     }
 
     /// Lists the oldest open review tasks of a division, in the order of [`Self::reviews`].
@@ -173,23 +162,23 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn oldest_reviews_in(&self, division: &str, limit: i64) -> Result<Vec<ReviewTask>, Error> {
-        self.ranked_by_stake(["open", "", division], ("opened_at", limit), limit).await
+        self.ranked_by_stake(&ReviewFilter { order: ReviewOrder::Oldest, candidates: limit, ..by_score(division, limit) }).await
     }
 
-    /// Takes the first `candidates` matching tasks by the SQL `order`, ranks them by stake, and returns up to `limit`.
-    async fn ranked_by_stake(
-        &self,
-        [state, reason, division]: [&str; 3],
-        (order, candidates): (&str, i64),
-        limit: i64,
-    ) -> Result<Vec<ReviewTask>, Error> {
-        let sql = format!(
-            "SELECT {COLUMNS}, {STAKE} AS stake FROM (SELECT * FROM review_item WHERE (state = $1 OR $1 = '') AND (reason = $2 OR $2 = '') \
-             AND substr(division, 1, length($3)) = $3 ORDER BY {order}, id LIMIT $4) AS review_item \
-             ORDER BY postponed_at, stake DESC, tenths DESC, opened_at, id LIMIT $5"
-        );
-        let args = [state.into(), reason.into(), division.into(), candidates.into(), limit.into()];
-        Ok(self.store.read(&sql, &args).await?.iter().map(ReviewTask::of).collect())
+    async fn ranked_by_stake(&self, filter: &ReviewFilter<'_>) -> Result<Vec<ReviewTask>, Error> {
+        Ok(repository::ranked_reviews(&self.store, filter).await?.into_iter().map(ReviewTask::of).collect())
+    }
+}
+
+/// Returns the filter for the open tasks of a division that have the highest scores.
+fn by_score(division: &str, limit: i64) -> ReviewFilter<'_> {
+    ReviewFilter {
+        state: "open",
+        reason: "",
+        division,
+        order: ReviewOrder::HighestScore,
+        candidates: MAX_RANKED.max(limit),
+        limit,
     }
 }
 

@@ -9,14 +9,11 @@ use super::{
     batch::{Batch, is_about_two},
     batch_types::PendingReview,
     remark::OTHER_NAME,
-    shared::{self, OPEN},
+    shared,
 };
 use crate::linkage::PersonNo;
-use db::{Arg, Error, Tx};
-
-/// Closes the given tasks. Postponed tasks are left to the reviewer who postponed them.
-const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $2 FROM {rows} \
-     WHERE review_item.id = value ->> 0 AND postponed_at = 0";
+use crate::repository::{self, Reader};
+use db::{Error, Tx};
 
 /// Closes the open tasks that a batch has answered. Call it after the batch's merges are written.
 ///
@@ -28,20 +25,25 @@ pub(super) async fn deduplicate<'b, 'a>(
 ) -> Result<(Vec<&'b PendingReview<'a>>, Vec<String>), Error> {
     let touched = batch.touched.iter().map(|person| batch.person(*person));
     let keys: BTreeSet<_> = touched.filter(|state| !state.is_new).map(|state| &state.key).collect();
-    let open = if keys.is_empty() { Vec::new() } else { tx.read(OPEN, &[Arg::rows(keys)]).await? };
+    let open =
+        if keys.is_empty() { Vec::new() } else { repository::open_tasks(Reader::Tx(tx), keys.into_iter().collect()).await? };
     let numbers: FxHashMap<&str, PersonNo> = batch.states.iter().map(|state| state.key.as_str()).zip(0..).collect();
     let (mut answered, mut seen) = (Vec::new(), BTreeSet::new());
     for row in &open {
-        let (reason, [one, other]) = (row.str(1), [2, 3].map(|side| numbers.get(row.str(side)).copied()));
-        let is_scored = row.str(4) != "[]";
-        if is_scored && row.str(2) != row.str(3) && one.is_some_and(|one| are_distinct(batch, reason, one, other)) {
+        let (reason, [one, other]) =
+            (row.reason.as_str(), [&row.person_key, &row.other_key].map(|key| numbers.get(key.as_str()).copied()));
+        let is_scored = row.fields != "[]";
+        if is_scored
+            && row.person_key.as_str() != row.other_key.as_str()
+            && one.is_some_and(|one| are_distinct(batch, reason, one, other))
+        {
             answered.push(row);
         } else {
             seen.extend(one.zip(other).map(|(one, other)| (reason, pair(batch, one, other))));
         }
     }
     if !answered.is_empty() {
-        tx.execute(CLOSE, &[Arg::rows(answered.iter().map(|row| row.str(0))), batch.now.into()]).await?;
+        repository::close_tasks_as_parted(tx, answered.iter().map(|task| &task.id).collect(), batch.now).await?;
     }
     let parted = answered.into_iter().filter_map(shared::pair).flatten().map(str::to_owned).collect();
     let is_new = |review: &&PendingReview<'_>| {

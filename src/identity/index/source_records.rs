@@ -12,19 +12,9 @@ use super::{
     memory_index::seq_index,
     standard::{NormalisedQuery, RawAttributes},
 };
-use db::{Arg, Error, Row, Store, Tx};
+use crate::repository::{self, Reader};
+use db::{Error, Store, Tx};
 use model::event::PersonKey;
-
-/// Selects the stored source records, plus one row with the decision counter at the time of the read. Input rows: record ID
-/// and current statement ID.
-///
-/// Most records are unchanged and cost one lookup. The stored statement is read only for changed records.
-const SELECT_RECORDS: &str = "SELECT '' AS reference, CAST(turn AS TEXT) AS person, '' AS remarks, '' AS other FROM identity_turn \
-     WHERE name = 'index' UNION ALL \
-     SELECT s.reference_id, s.person_key, s.remarks, \
-     CASE WHEN s.said_id = value ->> 1 THEN '' ELSE (SELECT w.said_id || ' ' || w.sealed FROM statement w WHERE w.said_id = s.said_id) END \
-     FROM {rows} JOIN source_record s ON s.reference_id = value ->> 0";
-const SELECT_PERSON_SEQS: &str = "SELECT p.person_key, p.seq FROM {rows} JOIN person p ON p.person_key = value ->> 0";
 
 /// Record IDs, each with one query that names it. Sorted in database index order, so that each index page is read once.
 type QueriesByRecord<'a> = BTreeMap<&'a str, &'a NormalisedQuery>;
@@ -34,7 +24,7 @@ type QueriesByRecord<'a> = BTreeMap<&'a str, &'a NormalisedQuery>;
 pub(super) struct StoredRecord {
     pub(super) key: PersonKey,
     pub(super) remarks: String,
-    /// The stored attributes. `None` if an older hub version stored the record.
+    /// The stored attributes. `None` if the record was stored in format 1 without a statement.
     pub(super) attributes: Option<Arc<RawAttributes>>,
     pub(super) statement_id: String,
 }
@@ -50,9 +40,9 @@ impl StoredRecords {
     /// Reads the stored records of the queries without taking a lock.
     pub(super) async fn read(store: &Store, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
         let references = references(queries);
-        let mut stored = Self::of(&store.read(SELECT_RECORDS, &[rows(&references)]).await?, &references, context)?;
+        let mut stored = Self::look_up(Reader::Store(store), &references, context).await?;
         if let Some(names) = stored.other_names(queries) {
-            stored.add(Self::of(&store.read(SELECT_RECORDS, &[rows(&names)]).await?, &names, context)?);
+            stored.add(Self::look_up(Reader::Store(store), &names, context).await?);
         }
         Ok(stored)
     }
@@ -60,9 +50,9 @@ impl StoredRecords {
     /// Reads the stored records of the queries inside the decision transaction.
     pub(super) async fn read_again(tx: &mut Tx, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
         let references = references(queries);
-        let mut stored = Self::of(&tx.read(SELECT_RECORDS, &[rows(&references)]).await?, &references, context)?;
+        let mut stored = Self::look_up(Reader::Tx(tx), &references, context).await?;
         if let Some(names) = stored.other_names(queries) {
-            stored.add(Self::of(&tx.read(SELECT_RECORDS, &[rows(&names)]).await?, &names, context)?);
+            stored.add(Self::look_up(Reader::Tx(tx), &names, context).await?);
         }
         Ok(stored)
     }
@@ -70,8 +60,8 @@ impl StoredRecords {
     /// Returns the sequence numbers of the persons that these records are linked to.
     pub(super) async fn persons(&self, tx: &mut Tx) -> Result<FxHashMap<PersonKey, u32>, Error> {
         let keys: BTreeSet<&PersonKey> = self.by_reference.values().map(|stored| &stored.key).collect();
-        let rows = if keys.is_empty() { Vec::new() } else { tx.read(SELECT_PERSON_SEQS, &[Arg::rows(keys)]).await? };
-        Ok(rows.iter().map(|row| (row.str(0).into(), seq_index(row.int(1)))).collect())
+        let rows = if keys.is_empty() { Vec::new() } else { repository::person_seqs(tx, keys.into_iter().collect()).await? };
+        Ok(rows.into_iter().map(|person| (person.key, seq_index(person.seq))).collect())
     }
 
     /// Returns whether the query's record is stored with exactly the same name.
@@ -112,23 +102,21 @@ impl StoredRecords {
         self.by_reference.extend(more.by_reference);
     }
 
-    fn of(rows: &[Row], wanted: &QueriesByRecord<'_>, context: &MatchContext) -> Result<Self, Error> {
-        let mut stored = Self::default();
-        stored.by_reference.reserve(rows.len());
-        for row in rows {
-            let Some(query) = wanted.get(row.str(0)) else {
-                // No decision has the number 0, so the default makes the caller read everything again.
-                stored.revision = row.str(1).parse().unwrap_or_default();
-                continue;
+    async fn look_up(reader: Reader<'_>, wanted: &QueriesByRecord<'_>, context: &MatchContext) -> Result<Self, Error> {
+        let lookups: Vec<_> =
+            wanted.iter().map(|(id, query)| repository::RecordLookup { id, statement_id: &query.statement_id }).collect();
+        let found = repository::look_up_records(reader, &lookups).await?;
+        let mut stored = Self { revision: found.revision(), ..Self::default() };
+        stored.by_reference.reserve(found.count());
+        for record in found.records() {
+            let Some(query) = wanted.get(record.id) else { continue };
+            let (statement_id, attributes) = match record.statement {
+                repository::FoundStatement::Other { id, sealed } => (id.to_owned(), Some(Arc::new(context.unseal(sealed)?))),
+                repository::FoundStatement::Expected => (query.statement_id.clone(), Some(Arc::clone(&query.attributes))),
+                repository::FoundStatement::Missing => (String::new(), None),
             };
-            let (statement_id, attributes) = match row.optional_str(3).map(|other| other.split_once(' ')) {
-                Some(Some((id, sealed))) => (id.to_owned(), Some(Arc::new(context.unseal(sealed)?))),
-                Some(None) => (query.statement_id.clone(), Some(Arc::clone(&query.attributes))),
-                None => (String::new(), None),
-            };
-            stored
-                .by_reference
-                .insert(row.text(0), StoredRecord { key: row.str(1).into(), remarks: row.text(2), attributes, statement_id });
+            let (key, remarks) = (record.person_key.into(), record.remarks.to_owned());
+            stored.by_reference.insert(record.id.to_owned(), StoredRecord { key, remarks, attributes, statement_id });
         }
         Ok(stored)
     }
@@ -144,10 +132,11 @@ pub(super) async fn statements(
     if ids.is_empty() {
         return Ok(statements);
     }
-    let wanted = Arg::rows(ids.iter().map(|id| (id, "")));
-    for row in store.read(SELECT_RECORDS, &[wanted]).await? {
-        if let Some((id, sealed)) = row.optional_str(3).and_then(|other| other.split_once(' ')) {
-            statements.insert(row.text(0), context.statement(id, &Arc::new(context.unseal(sealed)?)));
+    let wanted: Vec<_> = ids.iter().map(|id| repository::RecordLookup { id, statement_id: "" }).collect();
+    let found = repository::look_up_records(Reader::Store(store), &wanted).await?;
+    for record in found.records() {
+        if let repository::FoundStatement::Other { id, sealed } = record.statement {
+            statements.insert(record.id.to_owned(), context.statement(id, &Arc::new(context.unseal(sealed)?)));
         }
     }
     Ok(statements)
@@ -155,8 +144,4 @@ pub(super) async fn statements(
 
 fn references<'a>(query: &[&'a NormalisedQuery]) -> QueriesByRecord<'a> {
     query.iter().map(|query| (query.reference_id.as_str(), *query)).collect()
-}
-
-fn rows(wanted: &QueriesByRecord<'_>) -> Arg {
-    Arg::rows(wanted.iter().map(|(id, query)| (id, &query.statement_id)))
 }

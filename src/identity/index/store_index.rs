@@ -6,48 +6,21 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 
 use tokio::sync::{Mutex, OnceCell};
 
-use super::{IdentityKeys, keys::WRONG_KEY, match_context::MatchContext, memory_index::MemoryIndex, timings::Timings};
+use super::{
+    IdentityKeys,
+    keys::{CHECK, WRONG_KEY},
+    match_context::MatchContext,
+    memory_index::MemoryIndex,
+    timings::Timings,
+};
 use crate::linkage::Model;
-use db::{Arg, Error, Row, Store};
+use crate::repository;
+use db::{Error, Store};
 use errors::Fault;
 use model::{event::PersonKey, opaque::Opaque};
 
-/// Encryption purpose of the key check value.
-pub(super) const CHECK: &str = "check";
 /// The known plain text that is hashed and encrypted to recognise the keys.
 const KEY_CHECK: &str = "civilhub person index";
-
-const PUT_CHECK: &str = "INSERT INTO identity_key_check (name, sealed) SELECT $1, $2 WHERE 1 = 1 ON CONFLICT DO NOTHING";
-
-/// A merge or split from the outbox. Every receiver that holds an affected key must be notified of it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct IdentityEvent {
-    pub id: String,
-    pub kind: String,
-    pub person_key: PersonKey,
-    pub other_key: PersonKey,
-    /// ID of the triggering event or the manual decision.
-    pub event_id: String,
-    pub at: i64,
-}
-
-/// Selects the oldest unpublished merges and splits.
-pub const OUTBOX: &str =
-    "SELECT id, kind, person_key, other_key, event_id, at FROM identity_event WHERE published = 0 ORDER BY at, id LIMIT $1";
-
-impl IdentityEvent {
-    /// Reads a row of [`OUTBOX`].
-    pub fn of(row: &Row) -> Self {
-        Self {
-            id: row.text(0),
-            kind: row.text(1),
-            person_key: row.text(2).into(),
-            other_key: row.text(3).into(),
-            event_id: row.text(4),
-            at: row.int(5),
-        }
-    }
-}
 
 /// The master person index. It stores the attributes of each source record and the person that the record is linked to.
 pub struct StoreIndex {
@@ -102,9 +75,8 @@ impl StoreIndex {
 
     /// Returns the stored check value `name`, first storing `value` if there is none.
     async fn get_or_store_check(&self, name: &str, value: String) -> Result<String, Error> {
-        self.store.write(PUT_CHECK, &[Arg::from(name), Arg::Text(value)]).await?;
-        let rows = self.store.read("SELECT sealed FROM identity_key_check WHERE name = $1", &[Arg::from(name)]).await?;
-        Ok(rows.first().map(|row| row.text(0)).unwrap_or_default())
+        repository::insert_key_check(&self.store, name, value).await?;
+        Ok(repository::key_check(&self.store, name).await?.unwrap_or_default())
     }
 
     /// Returns the current key for any person key that was ever issued.
@@ -112,8 +84,6 @@ impl StoreIndex {
     /// # Errors
     /// The database failed.
     pub async fn current(&self, key: &PersonKey) -> Result<PersonKey, Error> {
-        let sql = "SELECT new_key FROM person_redirect WHERE old_key = $1";
-        let rows = self.store.read(sql, &[Arg::from(key.as_str())]).await?;
-        Ok(rows.first().map_or_else(|| key.clone(), |row| row.text(0).into()))
+        Ok(repository::redirect_target(&self.store, key).await?.unwrap_or_else(|| key.clone()))
     }
 }

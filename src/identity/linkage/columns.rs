@@ -3,7 +3,7 @@
 //! This applies only to offline files. In the hub, schema validation rejects such a row and its source corrects it.
 
 use super::value::{Kind, Number, PartialDate, Phone};
-use crate::index::number::Class;
+use crate::linkage::value::class::Class;
 use model::china::text::is_ideograph;
 
 /// Moves a value that clearly belongs to another field into that field, if the value there fits in exchange. `kinds` has the

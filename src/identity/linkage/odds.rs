@@ -17,7 +17,7 @@ use super::{
     score::strong,
     value::Value,
 };
-use crate::index::number::Class;
+use crate::linkage::value::class::Class;
 
 /// The cost of one wrong link, in missed links.
 const WRONG_LINK_COST: f32 = 20.0;

@@ -14,7 +14,7 @@ use super::{
     value::{Kind, Value, hash},
     veto::DROPPED,
 };
-use crate::index::number::Class;
+use crate::linkage::value::class::Class;
 
 /// A strong ID number, with the phonetic hash of a name that gives it.
 type Claim = (u64, u64);

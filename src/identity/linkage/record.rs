@@ -6,7 +6,7 @@ use super::{
     score,
     value::{Kind, PartialDate, Value, age, implies_borrowed_number},
 };
-use crate::index::number::Class;
+use crate::linkage::value::class::Class;
 
 /// An unparsed source record about one person, with strings in the field order of the rules.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

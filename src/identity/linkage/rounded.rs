@@ -8,7 +8,7 @@ use super::{
     rules::Rules,
     value::{Kind, Number, Value, hash, join},
 };
-use crate::index::number::Class;
+use crate::linkage::value::class::Class;
 
 /// Reclassifies a valid ID number as damaged if at least as many records with the same name give a number that rounds to it.
 pub(super) fn demote_rounded_numbers(rules: &Rules, records: &mut [Record]) {

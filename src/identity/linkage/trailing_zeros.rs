@@ -130,7 +130,7 @@ impl Engine {
     pub(super) fn track_zero_number(&mut self, number: Option<Number>, person: PersonNo) {
         let Some(number) = number.map(|number| number.term()) else { return };
         let persons = self.zero_number_persons.entry(number).or_default();
-        // Count only named persons. The nameless may all be one, because earlier versions created a person for each such
+        // Count only named persons. The nameless may all be one, because format 1 has a separate person for each such
         // record.
         if persons.insert(person)
             && persons.len().is_multiple_of(PLACEHOLDER_PERSONS)

@@ -11,6 +11,7 @@ use crate::index::{
     manual::{Change, DecisionContext, Merged, SplitResult, Undone},
     review::{Answer, ObsoleteReason, OpenReview, ReviewTask},
 };
+use crate::repository::foreign;
 use db::{Store, Tx};
 use errors::{Code, Fault};
 use ledger::{Entry, Kind, chain, line, objects};
@@ -83,9 +84,8 @@ impl StewardshipService {
     /// # Errors
     /// The database failed.
     pub async fn reason_of(&self, change: &Change) -> Result<Option<String>, db::Error> {
-        let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'decided' ORDER BY at DESC, seq DESC";
-        let bodies = self.store.read(sql, &[change.event_id.as_str().into()]).await?;
-        let bodies = bodies.iter().filter_map(|row| serde_json::from_str::<Value>(&row.text(0)).ok());
+        let bodies = foreign::decision_bodies(&self.store, &change.event_id).await?;
+        let bodies = bodies.iter().filter_map(|body| serde_json::from_str::<Value>(body).ok());
         // One event can raise several review tasks, so pick the decision about this change.
         let about = |body: &Value| {
             let persons = body["persons"].as_array();
@@ -176,12 +176,10 @@ impl StewardshipService {
         let named = objects::of(&self.store, &raised).await?;
         for one in waiting {
             let Some(object) = named.get(&one.event_id) else { continue };
-            let last =
-                self.store.read("SELECT said, event_id FROM fence WHERE object_id = $1", &[object.as_str().into()]).await?;
-            let Some(last) = last.first() else { continue };
-            let reason = if last.str(0).starts_with("delete:") {
+            let Some(last) = foreign::last_version(&self.store, object.as_str()).await? else { continue };
+            let reason = if last.is_delete {
                 Some(ObsoleteReason::Withdrawn)
-            } else if one.is_about_a_value() && last.str(1) != one.event_id {
+            } else if one.is_about_a_value() && last.event_id != one.event_id {
                 let version = latest::of(&self.store, &self.keys, std::slice::from_ref(object)).await?.pop();
                 version.and_then(|version| one.obsolete_reason(&version.data.record))
             } else {

@@ -9,6 +9,7 @@ mod resend;
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
 use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
@@ -16,16 +17,13 @@ use tokio_util::sync::CancellationToken;
 pub use resend::lost_notifications;
 
 use super::SYSTEM;
-use crate::index::{
-    IdentityKeys,
-    reassign::late,
-    store_index::{IdentityEvent, OUTBOX},
-};
+use crate::index::{IdentityKeys, reassign::late};
+use crate::repository::{self, IdentityEvent};
 use bus::{
     Bus, Confirm, Message,
     send::{self, Ordered, Rounds},
 };
-use db::{Arg, Error, Row, Store, Tx};
+use db::{Error, Store, Tx};
 use holders::{KeyHolders, Receivers, SentEvents, old_key};
 use ledger::{
     Entry, Kind,
@@ -44,30 +42,35 @@ pub const SCHEMA: &str = "person-key/v1";
 const MAX_EVENTS_PER_PASS: i64 = 1_000;
 const PAUSE: Duration = Duration::from_secs(1);
 
-const MARK_PUBLISHED: &str = "UPDATE identity_event SET published = 1 FROM {rows} \
-     WHERE identity_event.id = value ->> 0 AND COALESCE(published = 0, FALSE)";
+/// Returns the subscriptions that are entitled to person keys.
+pub type Entitled = dyn Fn() -> db::Pending<'static, Vec<SubscriptionId>> + Send + Sync;
 
 /// Polls the outbox and publishes notifications until cancelled. `entitled` is called for each pass, because another process
 /// may have newer agreements.
-pub async fn run<F>(bus: Arc<dyn Bus>, store: Store, keys: Keys, entitled: impl Fn() -> F, cancel: CancellationToken)
-where
-    F: Future<Output = Result<Vec<SubscriptionId>, Error>>,
-{
-    while !cancel.is_cancelled() {
-        let pass = async {
-            if !pending(&store).await? {
-                return Ok(0);
+pub fn run(
+    bus: Arc<dyn Bus>,
+    store: Store,
+    keys: Keys,
+    entitled: Box<Entitled>,
+    cancel: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        while !cancel.is_cancelled() {
+            let pass = async {
+                if !pending(&store).await? {
+                    return Ok(0);
+                }
+                let subscriptions = entitled().await?;
+                publish_pending(bus.as_ref(), &store, &keys, &subscriptions).await
+            };
+            match Box::pin(pass).await {
+                Ok(0) => {}
+                Ok(count) => tracing::info!(deliveries = count, "notified receivers of changed person keys"),
+                Err(error) => tracing::warn!(%error, "cannot publish person key changes yet, will retry"),
             }
-            let subscriptions = entitled().await?;
-            publish_pending(bus.as_ref(), &store, &keys, &subscriptions).await
-        };
-        match Box::pin(pass).await {
-            Ok(0) => {}
-            Ok(count) => tracing::info!(deliveries = count, "notified receivers of changed person keys"),
-            Err(error) => tracing::warn!(%error, "cannot publish person key changes yet, will retry"),
+            clock::pause(PAUSE, &cancel).await;
         }
-        clock::pause(PAUSE, &cancel).await;
-    }
+    })
 }
 
 /// Returns whether any notification is waiting to be published.
@@ -75,8 +78,7 @@ where
 /// # Errors
 /// The database failed.
 pub async fn pending(store: &Store) -> Result<bool, Error> {
-    let sql = "SELECT id FROM identity_event WHERE published = 0 UNION ALL SELECT id FROM identity_late LIMIT 1";
-    Ok(!store.read(sql, &[]).await?.is_empty())
+    repository::has_pending_changes(store).await
 }
 
 /// Publishes the oldest outbox events, only to the given subscriptions. Returns the number of deliveries.
@@ -130,21 +132,20 @@ fn deliveries(bus: &dyn Bus, notifications: &[(IdentityEvent, Receivers)], holde
 /// Returns the events to publish, and the IDs of late-record notes that need no event because their merge is published in
 /// this pass.
 async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> {
-    let mut late = store.read(late::SELECT_REPUBLISH, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?;
-    let mut outbox: Vec<IdentityEvent> =
-        store.read(OUTBOX, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?.iter().map(IdentityEvent::of).collect();
+    let mut late = repository::republications(store, MAX_EVENTS_PER_PASS).await?;
+    let mut outbox = repository::unpublished_events(store, MAX_EVENTS_PER_PASS).await?;
     if !late.is_empty() {
         // Another router may have published a merge between the two queries. Read the notes again, or its note would look
         // like another event to publish.
-        let still = store.read(late::SELECT_REPUBLISH, &[Arg::Int(MAX_EVENTS_PER_PASS)]).await?;
-        let still: BTreeSet<&str> = still.iter().map(|row| row.str(0)).collect();
-        late.retain(|row| still.contains(row.str(0)));
+        let still = repository::republications(store, MAX_EVENTS_PER_PASS).await?;
+        let still: BTreeSet<&str> = still.iter().map(|row| row.event.id.as_str()).collect();
+        late.retain(|row| still.contains(row.event.id.as_str()));
     }
     let known_until = outbox.get(MAX_EVENTS_PER_PASS as usize - 1).map_or(i64::MAX, |last| last.at - 1);
     let first: BTreeSet<&str> = outbox.iter().map(|event| event.id.as_str()).collect();
-    let (redundant, republish): (Vec<&Row>, Vec<&Row>) = late.iter().partition(|row| first.contains(row.str(6)));
-    let redundant = redundant.iter().map(|row| row.text(0)).collect();
-    outbox.extend(republish.into_iter().map(IdentityEvent::of).filter(|event| event.at <= known_until));
+    let (redundant, republish): (Vec<_>, Vec<_>) = late.into_iter().partition(|row| first.contains(row.change.as_str()));
+    let redundant = redundant.into_iter().map(|row| row.event.id).collect();
+    outbox.extend(republish.into_iter().map(|row| row.event).filter(|event| event.at <= known_until));
     outbox.sort_by_key(|event| event.at);
     Ok((outbox, redundant))
 }
@@ -203,13 +204,19 @@ async fn mark_published(
     redundant: &[String],
 ) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    let ids = [Arg::rows(notifications.iter().map(|(event, _)| &event.id))];
-    if tx.execute(MARK_PUBLISHED, &ids).await? + tx.execute(late::MARK_PUBLISHED, &ids).await? < notifications.len() as u64 {
+    let ids: db::Rows = notifications.iter().map(|(event, _)| &event.id).collect();
+    let marked =
+        repository::mark_events_published(&mut tx, ids.clone()).await? + repository::mark_notes_published(&mut tx, ids).await?;
+    if marked < notifications.len() as u64 {
         return Err(Error::Conflict("another router published the events first".to_owned()));
     }
-    tx.execute(late::MARK_PUBLISHED, &[Arg::rows(redundant)]).await?;
+    repository::mark_notes_published(&mut tx, redundant.iter().collect()).await?;
     count(&mut tx, notifications).await?;
-    let entries: Vec<Entry> = notifications.iter().filter(|(_, receivers)| !receivers.is_empty()).map(entry).collect();
+    let entries: Vec<Entry> = notifications
+        .iter()
+        .filter(|(_, receivers)| !receivers.is_empty())
+        .map(|(event, receivers)| entry(event, receivers))
+        .collect();
     chain.append(&mut tx, &entries).await?;
     tx.commit().await?;
     chain.committed();
@@ -234,7 +241,7 @@ async fn count(tx: &mut Tx, notifications: &[(IdentityEvent, Receivers)]) -> Res
     internal_events::count(tx, &notifications).await
 }
 
-fn entry((event, receivers): &(IdentityEvent, Receivers)) -> Entry {
+fn entry(event: &IdentityEvent, receivers: &Receivers) -> Entry {
     let to: Vec<Value> = receivers.iter().map(|(name, sent)| json!([name, sent.agreement, sent.purpose])).collect();
     let notification = key_change_event(event, Value::Null);
     let persons = [&event.person_key, &event.other_key];

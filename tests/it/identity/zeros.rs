@@ -50,7 +50,7 @@ pub(super) async fn startup_indexes_stored_numbers_that_end_in_zeros(database: &
     let mut tx = store.begin().await.unwrap();
     before.mark_different(&mut tx, &hers, &parted, "split").await.unwrap();
     tx.commit().await.unwrap();
-    // Recreate the state of an earlier version: one person per nameless record, and no hash.
+    // Recreate the state of format 1: one person per nameless record, and no hash.
     let update =
         "UPDATE source_record SET said_id = (SELECT said_id FROM source_record WHERE reference = 'kept') WHERE system = 'b'";
     for sql in [update, "DELETE FROM person_uncut"] {
@@ -61,13 +61,13 @@ pub(super) async fn startup_indexes_stored_numbers_that_end_in_zeros(database: &
     let mut revisions = Vec::new();
     for _ in 0..2 {
         let index = database.index().await;
-        index.prepare(&|_, _| {}).await.unwrap();
+        identity::upgrade::index_zero_numbers(&index).await.unwrap();
         assert_eq!(index.by_number(ZEROS).await.unwrap().as_ref(), Some(&hers));
         assert_eq!(index.records(&hers).await.unwrap().len(), 4);
         assert_eq!(count(&store, "identity_event WHERE kind = 'person.merged'").await, 2);
         assert_eq!(index.current(&parted).await.unwrap(), parted, "it was manually marked as different");
         revisions.push(store.read("SELECT turn FROM identity_turn WHERE name = 'index'", &[]).await.unwrap()[0].int(0));
     }
-    assert_eq!(revisions[0], revisions[1], "the second start has nothing to do");
+    assert_eq!(revisions[0], revisions[1], "the second run has nothing to do");
     invariants(&store).await;
 }

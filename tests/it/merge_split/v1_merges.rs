@@ -1,4 +1,4 @@
-//! Undoing and splitting merges of the released version, which did not log what they moved.
+//! Undoing and splitting merges of format 1, which has no log of what they moved.
 
 use identity::index::review::{Answer, ReviewTask};
 use serde_json::json;
@@ -14,10 +14,12 @@ on_both! {
     entitlement_follows_the_person_of_its_row
 }
 
-async fn as_released(town: &Town) {
+/// Rewrites the stored changes as format 1 has them, and runs the upgrade step.
+async fn upgrade_from_format_1(town: &Town) {
     for sql in ["DELETE FROM identity_moved", "UPDATE identity_event SET turn = 0", "UPDATE person_event SET records = '?'"] {
         town.stewardship.store.write(sql, &[]).await.unwrap();
     }
+    identity::upgrade::log_old_merges(&town.stewardship.index).await.unwrap();
 }
 
 /// Returns the review about two namesakes. The second one has a former and a current number.
@@ -50,7 +52,7 @@ async fn undo_restores_numbers_and_reviews(db: Db) {
     let town = Town::new(db).await;
     let alike = alike(&town).await;
     let merged = town.stewardship.answer(&alike.id, Answer::Accept, "by mistake").await.unwrap().change;
-    as_released(&town).await;
+    upgrade_from_format_1(&town).await;
     town.stewardship
         .store
         .write("UPDATE review_item SET closed_at = 1 WHERE id = $1", &[alike.id.as_str().into()])
@@ -64,7 +66,7 @@ async fn split_restores_numbers_and_reviews(db: Db) {
     let town = Town::new(db).await;
     let alike = alike(&town).await;
     merge(&town).await;
-    as_released(&town).await;
+    upgrade_from_format_1(&town).await;
     town.stewardship.split(&town.owner("a/m:1").await, &["b/m:1".to_owned()], "namesakes").await.unwrap();
     is_as_before(&town, &alike).await;
 }
@@ -75,7 +77,7 @@ async fn undo_revives_a_key_that_a_split_created(db: Db) {
     town.route([("a", 0), ("b", 1)].map(|(system, at)| person(system, "m:1", [NUMBERS[0], HOMES[at], ""])).to_vec()).await;
     let parted = town.stewardship.split(&town.owner("a/m:1").await, &["b/m:1".to_owned()], "cousins").await.unwrap();
     let merged = town.stewardship.merge(&parted.person_key, &parted.split_key, "by mistake", true).await.unwrap();
-    as_released(&town).await;
+    upgrade_from_format_1(&town).await;
     town.stewardship.undo(&merged.change, "cousins").await.unwrap();
     assert_eq!([town.owner("a/m:1").await, town.owner("b/m:1").await], [parted.person_key, parted.split_key]);
 }
@@ -91,7 +93,7 @@ async fn case_and_payment_go_with_their_household(db: Db) {
     let merged =
         town.stewardship.merge(&town.owner("b/m:3").await, &town.owner("b/m:1").await, "by mistake", false).await.unwrap();
     let events = town.route(vec![case, paid]).await;
-    as_released(&town).await;
+    upgrade_from_format_1(&town).await;
     town.stewardship.undo(&merged.change, "not the same").await.unwrap();
     town.assert_assigned(&[(&events[0], "b/m:1"), (&events[1], "b/m:1"), (&before[0], "b/m:3")]).await;
 }
@@ -111,7 +113,7 @@ async fn entitlement_follows_the_person_of_its_row(db: Db) {
         ("b", "welfare-entitlement", record)
     });
     let events = town.route(allowances.to_vec()).await;
-    as_released(&town).await;
+    upgrade_from_format_1(&town).await;
     town.stewardship.undo(&merged.change, "namesakes").await.unwrap();
     town.assert_assigned(&[(&events[0], "b/m:0"), (&events[1], "b/m:1")]).await;
 }

@@ -143,7 +143,7 @@ async fn cannot_link_pairs_are_found_by_key() {
     ] {
         store.write(sql, &[]).await.unwrap();
     }
-    let (sql, args) = (statement("identity/index/shared.rs", "FROM cannot_link"), [Arg::rows(["apart", "not"])]);
+    let (sql, args) = (statement("identity/repository/reviews.rs", "FROM cannot_link c"), [Arg::rows(["apart", "not"])]);
     assert!(max_rows(&store, &sql, &args).await < 100);
     assert_eq!(store.read(&sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["apart"]);
 }

@@ -60,7 +60,7 @@ impl<'a> Batch<'a> {
         // Without a reference, file the record under its event ID only if no ID number will find the person again.
         let is_filed = assertion.has_reference || left.is_some() || linked.method != MatchMethod::Number;
         if is_filed {
-            self.link(assertion, statement, linked.person, (evidence.clone(), &remarks, left.is_some()));
+            self.link(assertion, statement, linked.person, evidence.clone(), &remarks, left.is_some());
         }
         if doubted && self.dispute(assertion, statement, linked.person) {
             remarks.retain(|remark| *remark != OTHER_NAME);

@@ -31,7 +31,7 @@ impl<'a> Batch<'a> {
         let Some(previous) = &known.statement else { return self.keep_link(assertion, statement, known) };
         let (person, statement) = (self.root(known.person), self.context.followed_by(&previous.attributes, &assertion));
         if self.is_child_in_parent_record(assertion, previous, &statement) {
-            return self.raise_review(assertion, &statement, (OTHER_REFERENCE_NAME, person, person));
+            return self.raise_review(assertion, &statement, OTHER_REFERENCE_NAME, person, person);
         }
         let mut tied =
             if statement.attributes.covers(&previous.attributes) { Vec::new() } else { self.records_to_pin(person, previous) };
@@ -82,8 +82,8 @@ impl<'a> Batch<'a> {
         let number = |statement: &Statement| statement.number.as_ref().map(|number| (number.hash.clone(), number.class));
         let is_changed = known.statement.as_deref().is_none_or(|previous| number(previous) != number(statement));
         match known.remarks.contains(OTHER_NAME) && !is_changed {
-            true => self.accept(assertion, statement, (self.root(known.person), &[OTHER_NAME])),
-            false => self.by_reference(assertion, statement, (self.root(known.person), is_changed)),
+            true => self.accept(assertion, statement, self.root(known.person), &[OTHER_NAME]),
+            false => self.by_reference(assertion, statement, self.root(known.person), is_changed),
         }
     }
 
@@ -129,7 +129,8 @@ impl<'a> Batch<'a> {
         &mut self,
         assertion: Assertion<'a>,
         statement: &Arc<Statement>,
-        (person, number_changed): (PersonNo, bool),
+        person: PersonNo,
+        number_changed: bool,
     ) -> Decision {
         let agrees = self.engine.number_trust(&statement.record, person) != NumberTrust::Clash;
         // The record may have given someone else's ID number under an unreadable name.
@@ -141,13 +142,13 @@ impl<'a> Batch<'a> {
                 if self.engine.number_trust(&statement.record, holder) == NumberTrust::Clash {
                     let is_strong = statement.record.strong(self.engine.scorer.number).is_some();
                     return match (agrees, has_number) {
-                        (true, false) if is_strong => self.claim(assertion, statement, [person, holder]),
+                        (true, false) if is_strong => self.claim(assertion, statement, person, holder),
                         // The holder may have got the number by the same mistake, such as a shifted column. First ask which
                         // number is the record's.
                         (true, true) if self.had_other_number(assertion, statement) => {
-                            self.raise_review(assertion, statement, (TWO_NUMBERS, person, person))
+                            self.raise_review(assertion, statement, TWO_NUMBERS, person, person)
                         }
-                        _ => self.raise_review(assertion, statement, (OTHER_NAME, person, holder)),
+                        _ => self.raise_review(assertion, statement, OTHER_NAME, person, holder),
                     };
                 }
                 if has_number {
@@ -158,11 +159,13 @@ impl<'a> Batch<'a> {
                     return self.raise_review(
                         assertion,
                         statement,
-                        (TWO_NUMBERS, if is_mistake { person } else { holder }, person),
+                        TWO_NUMBERS,
+                        if is_mistake { person } else { holder },
+                        person,
                     );
                 }
                 if !agrees || !self.engine.may_be_one(person, holder) {
-                    let decision = self.raise_review(assertion, statement, (OTHER_REFERENCE_NAME, holder, person));
+                    let decision = self.raise_review(assertion, statement, OTHER_REFERENCE_NAME, holder, person);
                     // An ID number never overrules a reviewer. If only the holder's name matches, the record resolves to the
                     // holder regardless of the reference.
                     let is_apart = agrees && self.engine.are_marked_different(person, holder);
@@ -178,8 +181,8 @@ impl<'a> Batch<'a> {
             _ => None,
         };
         match doubt {
-            Some(reason) => self.raise_review(assertion, statement, (reason, person, person)),
-            None if agrees => self.accept(assertion, statement, (person, &[])),
+            Some(reason) => self.raise_review(assertion, statement, reason, person, person),
+            None if agrees => self.accept(assertion, statement, person, &[]),
             // Names can change, but only an ID number can confirm a change.
             None => Decision { person, evidence: Evidence::Reference, created: false, remarks: Vec::new() },
         }
@@ -203,7 +206,8 @@ impl<'a> Batch<'a> {
         &mut self,
         assertion: Assertion<'a>,
         statement: &Arc<Statement>,
-        (person, doubts): (PersonNo, &[&'static str]),
+        person: PersonNo,
+        doubts: &[&'static str],
     ) -> Decision {
         let person = self.root(person);
         let person = if doubts.is_empty() {
@@ -216,15 +220,15 @@ impl<'a> Batch<'a> {
         };
         let by_number = assertion.evidence().is_some() && doubts.is_empty();
         let evidence = if by_number { Evidence::Number } else { Evidence::Reference };
-        self.link(assertion, statement, person, (evidence.clone(), doubts, true));
+        self.link(assertion, statement, person, evidence.clone(), doubts, true);
         Decision { person, evidence, created: false, remarks: doubts.to_vec() }
     }
 
     /// Handles a person without an ID number whose record now gives a number that another person holds. The claim is treated
     /// as that of a new record.
-    fn claim(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>, [person, holder]: [PersonNo; 2]) -> Decision {
+    fn claim(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>, person: PersonNo, holder: PersonNo) -> Decision {
         let new_number = statement.number.as_ref().filter(|_| self.had_other_number(assertion, statement));
-        let mut decision = self.accept(assertion, statement, (person, &[OTHER_NAME]));
+        let mut decision = self.accept(assertion, statement, person, &[OTHER_NAME]);
         self.reclaimed.extend(new_number.map(|number| (decision.person, number.hash.clone())));
         self.collect_reviews(assertion, statement);
         self.raise_number_review(assertion, statement, [person, holder]);
@@ -240,7 +244,9 @@ impl<'a> Batch<'a> {
         &mut self,
         assertion: Assertion<'a>,
         statement: &Arc<Statement>,
-        (reason, person, other): (&'static str, PersonNo, PersonNo),
+        reason: &'static str,
+        person: PersonNo,
+        other: PersonNo,
     ) -> Decision {
         let statement = Arc::clone(statement);
         self.pending_reviews.push(PendingReview {

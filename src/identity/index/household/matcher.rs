@@ -6,25 +6,13 @@ use rustc_hash::FxHashMap;
 
 use super::Family;
 use crate::index::{IdentityKeys, match_context::uuid};
-use db::{Arg, Error, Tx};
+use crate::repository;
+use db::{Error, Tx};
 use model::event::{PersonKey, System};
 
 /// A person in more households than this, such as the director of a care home or an official guardian, is not used to find
 /// candidates. Otherwise each new family would be compared with all the others.
 const MAX_HOUSEHOLDS_PER_PERSON: usize = 40;
-
-/// Selects known family descriptions (rows `s`) and the members of households that share a person with the batch (rows `m`).
-/// `CROSS JOIN` keeps SQLite from starting with the members of all households.
-const FIND: &str = "WITH asked AS (SELECT value ->> 0 AS s, value ->> 1 AS m FROM {rows}), \
-     keys AS (SELECT m AS k FROM asked UNION SELECT r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.m), \
-     near AS (SELECT DISTINCT f.household_key FROM keys CROSS JOIN household_member h CROSS JOIN household_source f \
-        WHERE h.person_key = keys.k AND f.source_id = h.source_id) \
-     SELECT 's' AS what, f.source_id AS a, f.household_key AS b, f.system AS c, '' AS d, f.deleted AS e, '' AS g \
-        FROM asked a JOIN household_source f ON f.source_id = a.s \
-     UNION ALL SELECT DISTINCT 'm', f.source_id, f.household_key, f.system, COALESCE(r.new_key, h.person_key), f.deleted, \
-        (SELECT o.division FROM household o WHERE o.household_key = f.household_key) FROM near \
-        CROSS JOIN household_source f CROSS JOIN household_member h LEFT JOIN person_redirect r ON r.old_key = h.person_key \
-        WHERE f.household_key = near.household_key AND h.source_id = f.source_id";
 
 /// The latest description of a family by its source system.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,23 +41,27 @@ pub(super) struct HouseholdMatcher {
 
 impl HouseholdMatcher {
     pub async fn load(tx: &mut Tx, families: &[(String, &Family)]) -> Result<Self, Error> {
-        let sources = families.iter().map(|(source, _)| (Some(source.as_str()), None));
-        let members = families.iter().flat_map(|(_, family)| &family.members).map(|(member, _)| (None, Some(member)));
-        let (rows, mut matcher) = (Arg::rows(sources.chain(members)), Self::default());
-        let mut stored = FxHashMap::default();
-        for row in tx.read(FIND, &[rows]).await? {
-            if row.str(0) == "s" {
-                matcher.sources.insert(row.text(1), row.text(2));
-            } else {
-                let empty = || FamilyDescription {
-                    system: row.str(3).into(),
-                    division: row.text(6),
-                    members: BTreeSet::new(),
-                    is_deleted: row.int(5) != 0,
-                };
-                let family = stored.entry((row.text(2), row.text(1))).or_insert_with(empty);
-                family.members.insert(row.str(4).into());
-                matcher.join(row.str(2), row.str(4).into());
+        let sources: Vec<&str> = families.iter().map(|(source, _)| source.as_str()).collect();
+        let members: Vec<&PersonKey> =
+            families.iter().flat_map(|(_, family)| &family.members).map(|(member, _)| member).collect();
+        let candidates = repository::household_candidates(tx, &sources, &members).await?;
+        let (mut matcher, mut stored) = (Self::default(), FxHashMap::default());
+        for candidate in candidates.iter() {
+            match candidate {
+                repository::HouseholdCandidate::Known { source_id, household } => {
+                    matcher.sources.insert(source_id.to_owned(), household.to_owned());
+                }
+                repository::HouseholdCandidate::Member { source_id, household, system, person, is_deleted, division } => {
+                    let empty = || FamilyDescription {
+                        system: system.into(),
+                        division: division.to_owned(),
+                        members: BTreeSet::new(),
+                        is_deleted,
+                    };
+                    let family = stored.entry((household.to_owned(), source_id.to_owned())).or_insert_with(empty);
+                    family.members.insert(person.into());
+                    matcher.join(household, person.into());
+                }
             }
         }
         for ((household, source), family) in stored {

@@ -3,31 +3,21 @@
 //!
 //! Every record stays with its person and no key changes.
 
-use super::{
-    CURRENT, NO_CORRECTION,
-    claims::HOLDER,
-    correct::{SELECT_STATEMENT, read_one_text},
-    reconsider_number::close_number_review,
-};
+use super::{NO_CORRECTION, correct::sealed_statement, reconsider_number::close_number_review};
 use crate::index::{StoreIndex, load, memory_index::seq_index, person_state::PersonState, review::ReviewTask};
-use db::{Error, Row, Store, Tx};
+use crate::repository::{self, Reader};
+use db::{Error, Tx};
 use errors::Fault;
 use model::event::PersonKey;
-
-const AWARD: &str = "UPDATE person_identifier SET person_key = $2, awarded = 1 WHERE number_hash = $1 AND active = 1";
-const AWARDED: &str =
-    "SELECT number_hash FROM person_identifier WHERE person_key = $1 AND COALESCE(active = 1 AND awarded = 1, FALSE)";
-const KEEP_AWARDED: &str =
-    "UPDATE person_identifier SET awarded = 1 WHERE number_hash = $1 AND active = 1 AND COALESCE(person_key = $2, FALSE)";
 
 impl StoreIndex {
     /// Recomputes both persons after a split. A manually assigned ID number keeps that status if it moves to the new person
     /// with their records.
     pub(super) async fn rebuild_parts(&self, tx: &mut Tx, kept: &PersonKey, new: &PersonKey) -> Result<(), Fault> {
-        let awarded = tx.read(AWARDED, &[kept.as_str().into()]).await.map_err(|error| error.fault())?;
+        let awarded = repository::awarded_numbers(tx, kept).await.map_err(|error| error.fault())?;
         self.rebuild(tx, &[kept, new]).await?;
         for number in awarded {
-            tx.execute(KEEP_AWARDED, &[number.text(0).into(), new.as_str().into()]).await.map_err(|error| error.fault())?;
+            repository::keep_awarded(tx, &number, new).await.map_err(|error| error.fault())?;
         }
         Ok(())
     }
@@ -38,12 +28,12 @@ impl StoreIndex {
         &self,
         tx: &mut Tx,
         item: &ReviewTask,
-        [from, to]: [&PersonKey; 2],
+        from: &PersonKey,
+        to: &PersonKey,
     ) -> Result<(), Fault> {
         let failed = |error: Error| error.fault();
         let ((from, from_seq), (to, to_seq)) = (self.lock_person(tx, from).await?, self.lock_person(tx, to).await?);
-        let statement =
-            self.context.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
+        let statement = self.context.open(&item.said_id, &sealed_statement(tx, &item.said_id).await?).map_err(failed)?;
         let number = &statement.number.as_ref().ok_or_else(cannot_assign)?.hash;
         let states = load::read(tx, &self.context, &[seq_index(from_seq), seq_index(to_seq)]).await.map_err(failed)?;
         let has = |key: &PersonKey| states.iter().any(|state| state.key == *key && state.numbers.contains(number));
@@ -56,7 +46,7 @@ impl StoreIndex {
             self.rebuild_one(tx, &to).await?;
         }
         self.mark_different(tx, &from, &to, "review").await?;
-        tx.execute(AWARD, &[number.as_str().into(), to.as_str().into()]).await.map_err(failed)?;
+        repository::award_number(tx, number, &to).await.map_err(failed)?;
         // Rebuild separately. Together, the first person would get every number that both give.
         self.rebuild_one(tx, &from).await?;
         self.rebuild_one(tx, &to).await?;
@@ -67,26 +57,23 @@ impl StoreIndex {
     pub(in crate::index) async fn can_assign_number(
         &self,
         item: &ReviewTask,
-        [from, to]: [&PersonKey; 2],
+        from: &PersonKey,
+        to: &PersonKey,
     ) -> Result<bool, Error> {
-        let Some(statement) = first(&self.store, SELECT_STATEMENT, &item.said_id).await? else { return Ok(false) };
-        let Some(number) = self.context.open(&item.said_id, statement.str(0))?.number else { return Ok(false) };
-        let Some(from) = first(&self.store, CURRENT, from.as_str()).await? else { return Ok(false) };
-        let Some(to) = first(&self.store, CURRENT, to.as_str()).await? else { return Ok(false) };
-        let holder = first(&self.store, HOLDER, &number.hash).await?;
-        let state = load::read_one(&self.store, &self.context, seq_index(to.int(1))).await?;
-        Ok(holder.is_none_or(|holder| holder.int(0) == from.int(1))
-            && state.is_some_and(|state| may_be_assigned(&state, &number.hash)))
+        let reader = || Reader::Store(&self.store);
+        let Some(sealed) = repository::sealed_statement(reader(), &item.said_id).await? else { return Ok(false) };
+        let Some(number) = self.context.open(&item.said_id, &sealed)?.number else { return Ok(false) };
+        let Some(from) = repository::active_person(reader(), from).await? else { return Ok(false) };
+        let Some(to) = repository::active_person(reader(), to).await? else { return Ok(false) };
+        let holder = repository::number_holder_seq(reader(), &number.hash).await?;
+        let state = load::read_one(&self.store, &self.context, seq_index(to.seq)).await?;
+        Ok(holder.is_none_or(|holder| holder == from.seq) && state.is_some_and(|state| may_be_assigned(&state, &number.hash)))
     }
 }
 
 /// Returns whether a person gives this ID number and holds none yet. Giving someone a second number is a separate decision.
 fn may_be_assigned(state: &PersonState, number: &str) -> bool {
     state.numbers.is_empty() && state.best_statement_with(number).is_some()
-}
-
-async fn first(store: &Store, sql: &'static str, id: &str) -> Result<Option<Row>, Error> {
-    Ok(store.read(sql, &[id.into()]).await?.pop())
 }
 
 fn cannot_assign() -> Fault {

@@ -5,35 +5,25 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
 use super::reconsider_number::{close_number_review, sole_claim};
+use crate::repository::{self, Reader};
 use crate::{
-    index::{
-        Evidence, StoreIndex, load, memory_index::seq_index, person_state::PersonState, remark::OTHER_NAME, shared::OPEN, write,
-    },
+    index::{Evidence, StoreIndex, load, memory_index::seq_index, person_state::PersonState, remark::OTHER_NAME, write},
     linkage::score::NumberTrust,
 };
-use db::{Arg, Error, Row, Tx};
+use db::{Error, Tx};
 use errors::Fault;
 use model::{clock, event::PersonKey};
-
-pub(super) const HOLDER: &str = "SELECT p.seq FROM person_identifier i JOIN person p ON p.person_key = i.person_key \
-     WHERE i.number_hash = $1 AND i.active = 1";
-const SELECT_PERSON_SEQ: &str = "SELECT seq FROM person WHERE person_key = $1";
-/// Selects a person's record that makes a given statement, and the event in which it last started to.
-pub(super) const RECORD_BY_STATEMENT: &str = "SELECT s.reference_id, s.system, COALESCE((SELECT h.event_id FROM said h \
-     WHERE h.reference_id = s.reference_id AND h.said_id = s.said_id ORDER BY h.at DESC LIMIT 1), s.event_id), s.said_id \
-     FROM source_record s WHERE s.person_key = $1 AND s.said_id = $2 ORDER BY s.linked_at LIMIT 1";
 
 impl StoreIndex {
     /// Loads the person who holds the ID number with this hash.
     pub(super) async fn load_number_holder(&self, tx: &mut Tx, number: &str) -> Result<Option<Arc<PersonState>>, Error> {
-        self.load_person_by(tx, HOLDER, number).await
+        let seq = repository::number_holder_seq(Reader::Tx(tx), number).await?;
+        self.load_person(tx, seq).await
     }
 
-    async fn load_person_by(&self, tx: &mut Tx, sql: &'static str, id: &str) -> Result<Option<Arc<PersonState>>, Error> {
-        let persons: Vec<u32> = tx.read(sql, &[id.into()]).await?.iter().map(|row| seq_index(row.int(0))).collect();
+    async fn load_person(&self, tx: &mut Tx, seq: Option<i64>) -> Result<Option<Arc<PersonState>>, Error> {
+        let persons: Vec<u32> = seq.into_iter().map(seq_index).collect();
         Ok(load::read(tx, &self.context, &persons).await?.pop())
     }
 
@@ -88,22 +78,31 @@ impl StoreIndex {
     /// Opens a review task for a person who has no ID number and gives one that another person holds, unless that task is
     /// already open.
     pub(super) async fn open_claim_review(&self, tx: &mut Tx, person: &PersonKey, number: &str) -> Result<(), Error> {
-        let claimant =
-            self.load_person_by(tx, SELECT_PERSON_SEQ, person.as_str()).await?.filter(|state| state.numbers.is_empty());
+        let seq = repository::person_seq(tx, person).await?;
+        let claimant = self.load_person(tx, seq).await?.filter(|state| state.numbers.is_empty());
         let Some((claimant, holder)) = claimant.zip(self.load_number_holder(tx, number).await?) else { return Ok(()) };
         let Some(statement) = claimant.best_statement_with(number) else { return Ok(()) };
-        let open = tx.read(OPEN, &[Arg::rows([person])]).await?;
-        if open.iter().any(|row| [row.str(1), row.str(2), row.str(3)] == [OTHER_NAME, person.as_str(), holder.key.as_str()]) {
+        let open = repository::open_tasks(Reader::Tx(tx), [person].into_iter().collect()).await?;
+        if open.iter().any(|row| {
+            [row.reason.as_str(), row.person_key.as_str(), row.other_key.as_str()]
+                == [OTHER_NAME, person.as_str(), holder.key.as_str()]
+        }) {
             return Ok(());
         }
-        let records = tx.read(RECORD_BY_STATEMENT, &[person.as_str().into(), statement.id.as_str().into()]).await?;
-        let rows: Vec<Value> = records.iter().map(|record| self.claim_row([&*claimant, &*holder], number, record)).collect();
-        write::execute_json_rows(tx, write::ADD_REVIEWS, rows, "id", &[clock::millis().into()]).await?;
+        let record = repository::record_by_statement(tx, person, &statement.id).await?;
+        let task = record.map(|record| self.claim_row(&claimant, &holder, number, &record));
+        repository::insert_reviews(tx, task.as_slice(), clock::millis()).await?;
         versions::facts::mark_due(tx, [person, &holder.key].into_iter().collect()).await
     }
 
-    /// Builds the review task row for a claim, exactly as a batch would. `record` is a row of [`RECORD_BY_STATEMENT`].
-    pub(super) fn claim_row(&self, [claimant, holder]: [&PersonState; 2], number: &str, record: &Row) -> Value {
+    /// Builds the review task row for a claim, exactly as a batch would.
+    pub(super) fn claim_row(
+        &self,
+        claimant: &PersonState,
+        holder: &PersonState,
+        number: &str,
+        record: &repository::ClaimRecord,
+    ) -> repository::NewReview {
         let engine = self.context.engine();
         let score = engine.scorer.score(&*claimant.profile, &*holder.profile, true);
         let id = write::review_id(&self.context, &[OTHER_NAME, claimant.key.as_str(), holder.key.as_str(), number]);
@@ -113,10 +112,10 @@ impl StoreIndex {
             persons: [claimant.key.as_str(), holder.key.as_str()],
             evidence: Evidence::Number,
             scored: Some((&engine.scorer, &score)),
-            system: record.str(1),
-            event: record.str(2),
-            record: record.str(0),
-            statement: record.str(3),
+            system: record.system.as_str(),
+            event: record.event_id.as_str(),
+            record: record.id.as_str(),
+            statement: record.statement_id.as_str(),
         };
         question.row(&self.context)
     }

@@ -4,14 +4,15 @@
 //! The wrong number usually belonged to someone. The record leaves that person by a split and joins its own by a merge. Each
 //! step can be undone.
 
-use super::{Change, DecisionContext, review_tasks::revert_statement, undo::UNDONE};
+use super::{Change, DecisionContext};
+use crate::repository::{self, Reader};
 use crate::{
     index::{
         StoreIndex, cleared_numbers, match_context::Statement, person_state::PersonState, remark::OTHER_NAME, review::ReviewTask,
     },
     linkage::{Record, score::NumberTrust},
 };
-use db::{Arg, Error, Tx};
+use db::{Error, Tx};
 use errors::{Code, Fault};
 use model::{clock, event::PersonKey};
 
@@ -20,22 +21,6 @@ pub const NO_CORRECTION: Code = Code::new(5023);
 
 /// The `cannot_link` reason for two persons separated by a correction.
 const CORRECTED: &str = "corrected";
-
-const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id = $1";
-pub(super) const SELECT_STATEMENT: &str = "SELECT sealed FROM statement WHERE said_id = $1";
-const RECORDS: &str = "SELECT s.reference_id, t.said_id, t.sealed, s.remarks FROM source_record s \
-     JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1";
-const UPDATE_REVIEW_PERSONS: &str = "UPDATE review_item SET person_key = $2, other_key = $3 WHERE id = $1";
-const RELEASE: &str = "UPDATE person_identifier SET active = 0 WHERE number_hash = $1 AND person_key = $2 AND active = 1";
-/// Reopens the task of a correction that made a split but no merge, provided its record still has the reviewed statement.
-const REOPEN: &str = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0, person_key = $5, other_key = $5 \
-     WHERE person_key IN ($1, $2) AND other_key = person_key AND decision = 'corrected' AND event_id = $3 AND closed_at >= $4 \
-     AND EXISTS (SELECT 1 FROM source_record s WHERE s.reference_id = review_item.reference_id \
-     AND s.said_id = review_item.said_id AND s.person_key = $5) RETURNING reference_id, said_id";
-/// Closes the task that a correction raised because someone of another name holds the new number. While it is open, the death
-/// of one person counts for the other.
-const CLOSE_CLAIM_REVIEW: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $5 \
-     WHERE person_key = $1 AND reference_id = $2 AND said_id = $3 AND reason = $4 AND closed_at = 0 RETURNING other_key";
 
 /// A source record with its current statement.
 struct RecordWithStatement {
@@ -58,9 +43,8 @@ impl StoreIndex {
     /// Moves the reviewed record to the holder of its new ID number, or to a person of its own. Updates `item` to refer to
     /// these two persons.
     pub(in crate::index) async fn correct(&self, tx: &mut Tx, item: &mut ReviewTask, despite: bool) -> Result<(), Fault> {
-        let old = PersonKey::from(read_one_text(tx, OWNER, &item.reference_id).await?);
-        let statement =
-            self.context.open(&item.said_id, &read_one_text(tx, SELECT_STATEMENT, &item.said_id).await?).map_err(failed)?;
+        let old = record_owner(tx, &item.reference_id).await?;
+        let statement = self.context.open(&item.said_id, &sealed_statement(tx, &item.said_id).await?).map_err(failed)?;
         let number = statement.number.as_ref().map(|number| number.hash.as_str());
         let all = self.load_record_statements(tx, &old).await.map_err(failed)?;
         let reviewed = all
@@ -77,15 +61,14 @@ impl StoreIndex {
             self.mark_different(tx, &split_result.person_key, &split_result.split_key, CORRECTED).await?;
             item.parted = Some(split_result);
         }
-        item.other_key = read_one_text(tx, OWNER, &item.reference_id).await?.into();
+        item.other_key = record_owner(tx, &item.reference_id).await?;
         item.person_key = holder.unwrap_or_else(|| item.other_key.clone());
-        let sides = [item.id.as_str(), item.person_key.as_str(), item.other_key.as_str()];
-        tx.execute(UPDATE_REVIEW_PERSONS, &sides.map(Arg::from)).await.map_err(failed)?;
+        repository::set_review_persons(tx, &item.id, &item.person_key, &item.other_key).await.map_err(failed)?;
         let parts = item.parted.iter().flat_map(|split_result| [&split_result.person_key, &split_result.split_key]);
         let mut persons: Vec<PersonKey> = parts.filter(|key| **key != item.other_key).cloned().collect();
         // A mark left by an earlier correction or an undone merge is not a reviewer's statement that the persons differ.
         let reasons = self.cannot_link_reasons(tx, &item.person_key, &item.other_key).await?;
-        let despite = despite || reasons.iter().all(|reason| reason == CORRECTED || reason == UNDONE);
+        let despite = despite || reasons.iter().all(|reason| reason == CORRECTED || reason == repository::UNDONE);
         let owner = self.accept(tx, item, despite).await?;
         persons.push(owner.clone());
         // The split may have left the earlier number with the record that gave it at that time.
@@ -111,40 +94,35 @@ impl StoreIndex {
     /// Undoes the rest of a correction when its split is undone. Otherwise `person` would keep the new ID number as if it had
     /// been accepted.
     pub(super) async fn uncorrect(&self, tx: &mut Tx, split: &Change, person: &PersonKey) -> Result<(), Fault> {
-        let args = [
-            Arg::from(split.person_key.as_str()),
-            Arg::from(split.other_key.as_str()),
-            Arg::from(split.event_id.as_str()),
-            Arg::Int(split.at),
-            Arg::from(person.as_str()),
-        ];
-        let reopened = tx.read(REOPEN, &args).await.map_err(failed)?;
+        let reopened = repository::reopen_correction(tx, split, person).await.map_err(failed)?;
         for row in reopened {
-            revert_statement(tx, row.str(0), row.str(1), split.at).await.map_err(failed)?;
+            repository::revert_statement(tx, row.record_id.as_str(), row.statement_id.as_str(), split.at)
+                .await
+                .map_err(failed)?;
             self.rebuild_one(tx, person).await?;
-            let statement =
-                self.context.open(row.str(1), &read_one_text(tx, SELECT_STATEMENT, row.str(1)).await?).map_err(failed)?;
+            let statement = self
+                .context
+                .open(row.statement_id.as_str(), &sealed_statement(tx, row.statement_id.as_str()).await?)
+                .map_err(failed)?;
             if let Some(number) = &statement.number {
                 self.release(tx, std::slice::from_ref(person), &number.hash).await.map_err(failed)?;
             }
-            let claim =
-                [person.as_str().into(), row.text(0).into(), row.text(1).into(), OTHER_NAME.into(), Arg::Int(clock::millis())];
-            let holders = tx.read(CLOSE_CLAIM_REVIEW, &claim).await.map_err(failed)?;
-            let persons: db::Rows = holders.iter().map(|holder| holder.str(0)).chain([person.as_str()]).collect();
+            let holders = repository::close_claim_review(tx, person, &row, OTHER_NAME, clock::millis()).await.map_err(failed)?;
+            let persons: db::Rows = holders.iter().map(String::as_str).chain([person.as_str()]).collect();
             versions::facts::mark_due(tx, persons).await.map_err(failed)?;
         }
         Ok(())
     }
 
     async fn load_record_statements(&self, tx: &mut Tx, person: &PersonKey) -> Result<Vec<RecordWithStatement>, Error> {
-        let to_record = |row: &db::Row| {
+        let to_record = |row: repository::StatedRecord| {
             Ok(RecordWithStatement {
-                id: row.text(0),
-                statement: self.context.open(row.str(1), row.str(2))?,
-                is_doubted: row.str(3).contains(OTHER_NAME),
+                id: row.id,
+                statement: self.context.open(row.statement.id.as_str(), row.statement.sealed.as_str())?,
+                is_doubted: row.remarks.contains(OTHER_NAME),
             })
         };
-        tx.read(RECORDS, &[person.as_str().into()]).await?.iter().map(to_record).collect()
+        repository::stated_records(tx, person).await?.into_iter().map(to_record).collect()
     }
 
     /// Returns the holder of the statement's ID number if the name fits. If the holder has another name, returns the only
@@ -189,15 +167,19 @@ impl StoreIndex {
     async fn release(&self, tx: &mut Tx, persons: &[PersonKey], number: &str) -> Result<(), Error> {
         for person in persons {
             if !self.load_record_statements(tx, person).await?.iter().any(|one| one.statement.gives(number)) {
-                tx.execute(RELEASE, &[number.into(), person.as_str().into()]).await?;
+                repository::release_number(tx, number, person).await?;
             }
         }
         Ok(())
     }
 }
 
-pub(super) async fn read_one_text(tx: &mut Tx, sql: &'static str, id: &str) -> Result<String, Fault> {
-    tx.read(sql, &[id.into()]).await.map_err(failed)?.first().map(|row| row.text(0)).ok_or_else(no_correction)
+async fn record_owner(tx: &mut Tx, record: &str) -> Result<PersonKey, Fault> {
+    repository::record_owner(tx, record).await.map_err(failed)?.ok_or_else(no_correction)
+}
+
+pub(super) async fn sealed_statement(tx: &mut Tx, id: &str) -> Result<String, Fault> {
+    repository::sealed_statement(Reader::Tx(tx), id).await.map_err(failed)?.ok_or_else(no_correction)
 }
 
 fn no_correction() -> Fault {

@@ -9,30 +9,17 @@ use std::{
     sync::Arc,
 };
 
-use super::claims::RECORD_BY_STATEMENT;
 use crate::index::{
     StoreIndex, decision_lock,
     number::Class,
     person_state::PersonState,
     remark::{OTHER_NAME, TWO_NUMBERS},
-    shared::OPEN,
     write,
 };
-use db::{Arg, Error, Tx};
+use crate::repository::{self, Reader};
+use db::{Error, Tx};
 use errors::Fault;
 use model::event::PersonKey;
-
-/// Selects the persons who have or had a review task about an ID number with the given person, with their side and the
-/// decision.
-const SELECT_REVIEWED: &str = "SELECT COALESCE(d.new_key, q.person_key), 'first', q.decision FROM review_item q \
-     LEFT JOIN person_redirect d ON d.old_key = q.person_key \
-     WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
-     UNION SELECT COALESCE(d.new_key, q.other_key), 'second', q.decision FROM review_item q \
-     LEFT JOIN person_redirect d ON d.old_key = q.other_key \
-     WHERE q.person_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2";
-const CLOSE_AS_JOINED: &str = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = $5 \
-     WHERE person_key IN ($1, $2) AND other_key IN ($1, $2) AND person_key <> other_key AND reason = $3 \
-     AND closed_at = 0 AND opened_at >= $4";
 
 impl StoreIndex {
     /// Opens review tasks for those of these persons and their claimants whose ID number does not resolve to them.
@@ -85,19 +72,15 @@ impl StoreIndex {
             if has_blocking_review(tx, claimant).await? {
                 continue;
             }
-            let records = tx.read(RECORD_BY_STATEMENT, &[claimant.key.as_str().into(), statement.id.as_str().into()]).await?;
-            let Some(record) = records.first() else { continue };
-            let (mut row, at) =
-                (self.claim_row([claimant.as_ref(), other], number, record), decision_lock::next_timestamp(tx).await?);
+            let Some(record) = repository::record_by_statement(tx, &claimant.key, &statement.id).await? else { continue };
+            let (mut row, at) = (self.claim_row(claimant, other, number, &record), decision_lock::next_timestamp(tx).await?);
             // Include the time in the ID, because the same two may have been reviewed and merged before the split.
-            row["id"] =
-                write::review_id(&self.context, &[claimant.key.as_str(), other.key.as_str(), number, &at.to_string()]).into();
+            row.id = write::review_id(&self.context, &[claimant.key.as_str(), other.key.as_str(), number, &at.to_string()]);
             // Clear the score. A scored task about a person who has a number would be closed by the next record.
             if !claimant.numbers.is_empty() {
-                row["t"] = "0".into();
-                row["f"] = "[]".into();
+                (row.tenths, row.fields) = (0, "[]".to_owned());
             }
-            write::execute_json_rows(tx, write::ADD_REVIEWS, vec![row], "id", &[at.into()]).await?;
+            repository::insert_reviews(tx, &[row], at).await?;
             let two: db::Rows = [&claimant.key, &other.key].into_iter().collect();
             versions::facts::mark_due(tx, two).await?;
         }
@@ -118,25 +101,24 @@ fn doubted_numbers(state: &PersonState, judged: Option<&str>) -> Vec<String> {
 /// task's first person does not make it the second person's.
 async fn already_reviewed(tx: &mut Tx, number: &str, other: &PersonState) -> Result<BTreeSet<String>, Error> {
     let is_holder = other.numbers.iter().any(|held| held == number);
-    let rows = tx.read(SELECT_REVIEWED, &[other.key.as_str().into(), OTHER_NAME.into()]).await?;
-    let standing = rows.iter().filter(|row| match row.str(2) {
+    let rows = repository::reviewed_with(tx, &other.key, OTHER_NAME).await?;
+    let standing = rows.into_iter().filter(|row| match row.decision.as_str() {
         "" | "corrected" => true,
-        "rejected" => is_holder || row.str(1) == "first",
+        "rejected" => is_holder || row.side == "first",
         _ => false,
     });
-    Ok(standing.map(|row| row.text(0)).collect())
+    Ok(standing.map(|row| row.key).collect())
 }
 
 /// Returns whether another review must be answered first: the person holds no ID number, and one of their records has changed
 /// its number.
 async fn has_blocking_review(tx: &mut Tx, claimant: &PersonState) -> Result<bool, Error> {
-    let open = tx.read(OPEN, &[Arg::rows([&claimant.key])]).await?;
-    Ok(claimant.numbers.is_empty() && open.iter().any(|row| row.str(1) == TWO_NUMBERS && row.str(4) == "[]"))
+    let open = repository::open_tasks(Reader::Tx(tx), [&claimant.key].into_iter().collect()).await?;
+    Ok(claimant.numbers.is_empty() && open.iter().any(|row| row.reason == TWO_NUMBERS && row.fields == "[]"))
 }
 
 /// Closes the ID number review tasks opened between two persons since a split that is being undone.
-pub(super) async fn close_followup_reviews(tx: &mut Tx, [one, other]: [&PersonKey; 2], since: i64) -> Result<(), Error> {
+pub(super) async fn close_followup_reviews(tx: &mut Tx, one: &PersonKey, other: &PersonKey, since: i64) -> Result<(), Error> {
     let now = decision_lock::next_timestamp(tx).await?;
-    let args = [one.as_str().into(), other.as_str().into(), OTHER_NAME.into(), since.into(), now.into()];
-    tx.execute(CLOSE_AS_JOINED, &args).await.map(|_| ())
+    repository::close_pair_as_joined(tx, one, other, OTHER_NAME, since, now).await
 }

@@ -4,17 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::index::{StoreIndex, standard::RawAttributes};
-use db::{Arg, Error, Tx};
+use crate::repository;
+use db::{Error, Tx};
 use model::event::PersonKey;
-
-const SELECT_MERGED_NUMBERS: &str = "SELECT i.number_hash, i.awarded FROM identity_moved m CROSS JOIN person_identifier i \
-     WHERE m.change = $1 AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $2";
-/// Selects the numbers moved by the last merge of each key that redirects to a person, latest first.
-const SELECT_NUMBERS_BY_RETIRED_KEY: &str = "SELECT r.old_key, i.number_hash, i.awarded FROM person_redirect r CROSS JOIN identity_moved m \
-     CROSS JOIN person_identifier i WHERE r.new_key = $1 AND m.change = (SELECT e.id FROM identity_event e \
-     WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) ORDER BY e.at DESC LIMIT 1) \
-     AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $1 ORDER BY r.at DESC, r.old_key";
-const RESTORE_NUMBER: &str = "UPDATE person_identifier SET person_key = $2, awarded = $3 WHERE number_hash = $1 AND active = 1";
 
 /// ID number hashes, each with its `awarded` flag (assigned by a reviewer).
 pub(super) type MergedNumbers = BTreeMap<String, i64>;
@@ -22,19 +14,19 @@ pub(super) type MergedNumbers = BTreeMap<String, i64>;
 /// Returns the ID numbers that a merge moved and that `holder` still holds. The merge need not be the key's last, because
 /// undoing a split also merges.
 pub(super) async fn moved_by_merge(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<MergedNumbers, Error> {
-    let rows = tx.read(SELECT_MERGED_NUMBERS, &[merge.into(), holder.as_str().into()]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+    let numbers = repository::merged_numbers(tx, merge, holder).await?;
+    Ok(numbers.into_iter().map(|number| (number.hash, number.awarded)).collect())
 }
 
 /// Returns the ID numbers that came to `holder` with the given retired keys. A number that went through several merges is
 /// attributed to the first.
 pub(super) async fn moved_with_keys(tx: &mut Tx, keys: &BTreeSet<String>, holder: &PersonKey) -> Result<MergedNumbers, Error> {
     let mut numbers = MergedNumbers::new();
-    for row in tx.read(SELECT_NUMBERS_BY_RETIRED_KEY, &[holder.as_str().into()]).await? {
-        if keys.contains(row.str(0)) {
-            numbers.insert(row.text(1), row.int(2));
+    for row in repository::numbers_by_retired_key(tx, holder).await? {
+        if keys.contains(row.key.as_str()) {
+            numbers.insert(row.number.hash, row.number.awarded);
         } else {
-            numbers.remove(row.str(1));
+            numbers.remove(row.number.hash.as_str());
         }
     }
     Ok(numbers)
@@ -42,7 +34,7 @@ pub(super) async fn moved_with_keys(tx: &mut Tx, keys: &BTreeSet<String>, holder
 
 pub(super) async fn restore_numbers(tx: &mut Tx, numbers: &MergedNumbers, to: &PersonKey) -> Result<(), Error> {
     for (hash, awarded) in numbers {
-        tx.execute(RESTORE_NUMBER, &[hash.as_str().into(), to.as_str().into(), Arg::Int(*awarded)]).await?;
+        repository::restore_number(tx, hash, to, *awarded).await?;
     }
     Ok(())
 }

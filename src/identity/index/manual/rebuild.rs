@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde_json::{Value, json};
-
 use crate::index::{
     StoreIndex, match_context,
     person_state::{PersonState, SourcedStatement},
@@ -11,18 +9,10 @@ use crate::index::{
     standard::Number,
     write, zero_numbers,
 };
-use db::{Arg, Error, Rows, Tx};
+use crate::repository;
+use db::{Error, Tx};
 use errors::Fault;
 use model::{clock, event::PersonKey};
-
-const SELECT_RECORDS: &str = "SELECT p.person_key, p.seq, s.reference_id, s.system, s.said_at, s.remarks, s.event_id, w.said_id, w.sealed FROM {rows} \
-     JOIN person p ON p.person_key = value ->> 'k' LEFT JOIN source_record s ON s.person_key = p.person_key \
-     LEFT JOIN statement w ON w.said_id = s.said_id ORDER BY s.said_at, s.reference_id";
-const HOLDERS: &str =
-    "SELECT i.number_hash, i.person_key FROM {rows} JOIN person_identifier i ON i.number_hash = value ->> 'h' AND i.active = 1";
-const ADD: &str = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
-     SELECT value ->> 'h', value ->> 'k', value ->> 'n', value ->> 'c', 1, value ->> 'e', $2 FROM {rows}";
-const REMARK: &str = "UPDATE source_record SET remarks = value ->> 'm' FROM {rows} WHERE reference_id = value ->> 'r'";
 
 /// A source record's claim to an ID number.
 struct Claim {
@@ -56,7 +46,7 @@ impl StoreIndex {
             let changed = if theirs { remark_set.remove(OTHER_NAME) } else { remark_set.insert(OTHER_NAME) };
             if changed {
                 let text = remark_set.into_iter().collect::<Vec<_>>().join(" ");
-                remarks.push(json!({"r": record.reference, "m": text}));
+                remarks.push(repository::RecordRemarks { record_id: &record.reference, remarks: text });
             }
             doubted.extend((!theirs).then_some((record.person, claim.number.hash.as_str())));
         }
@@ -66,7 +56,7 @@ impl StoreIndex {
                     sourced.statement.number.as_ref().is_some_and(|number| doubted.contains(&(person, &number.hash)));
             }
         }
-        write::execute_json_rows(tx, REMARK, remarks, "r", &[]).await?;
+        repository::set_remarks(tx, &remarks).await?;
         self.save_states(tx, &states).await
     }
 
@@ -78,23 +68,21 @@ impl StoreIndex {
     ) -> Result<(Vec<PersonState>, Vec<ClaimingRecord>), Error> {
         let mut states: Vec<PersonState> = persons.iter().map(|key| PersonState::existing((*key).clone(), 0)).collect();
         let mut records = Vec::new();
-        let rows: Value = persons.iter().map(|key| json!({"k": key})).collect();
-        for row in tx.read(SELECT_RECORDS, &[Arg::from(&rows)]).await? {
-            let key = row.text(0);
-            let Some(person) = persons.iter().position(|known| known.as_str() == key) else { continue };
-            states[person].seq = row.int(1);
-            let Some(sealed) = row.optional_text(8) else { continue };
-            let statement = self.context.open(&row.text(7), &sealed)?.into();
+        for row in repository::records_to_rebuild(tx, persons).await? {
+            let Some(person) = persons.iter().position(|known| known.as_str() == row.person_key) else { continue };
+            states[person].seq = row.seq;
+            let Some(sealed) = row.sealed else { continue };
+            let statement = self.context.open(&row.statement_id, &sealed)?.into();
             let sourced = SourcedStatement {
                 statement,
-                system: row.text(3).into(),
-                at: row.int(4),
+                system: row.system.into(),
+                at: row.stated_at,
                 records: 1,
                 doubted: false,
                 pinned: false,
             };
-            let claim = sourced.statement.number.clone().map(|number| Claim { number, event: row.text(6) });
-            records.push(ClaimingRecord { person, reference: row.text(2), remarks: row.text(5), claim });
+            let claim = sourced.statement.number.clone().map(|number| Claim { number, event: row.event_id });
+            records.push(ClaimingRecord { person, reference: row.id, remarks: row.remarks, claim });
             states[person].statements.push(sourced);
         }
         Ok((states, records))
@@ -115,30 +103,29 @@ impl StoreIndex {
                 *slot = (person, claim);
             }
         }
-        let rows: Value = claims.keys().map(|hash| json!({"h": hash})).collect();
-        let holders = tx.read(HOLDERS, &[Arg::from(&rows)]).await?;
-        let mut owners: BTreeMap<String, String> = holders.iter().map(|row| (row.text(0), row.text(1))).collect();
-        let (mut moved, mut added) = (Rows::default(), Vec::new());
+        let holders = repository::number_holders(tx, &Vec::from_iter(claims.keys().copied())).await?;
+        let mut owners: BTreeMap<String, String> = holders.into_iter().map(|holder| (holder.hash, holder.key)).collect();
+        let (mut moved, mut added) = (Vec::new(), Vec::new());
         for (hash, (person, claim)) in claims {
             let claimant = persons[person].as_str();
             match owners.get(hash) {
                 Some(holder) if holder == claimant || !persons.iter().any(|key| key.as_str() == holder) => continue,
-                Some(_) => moved.push((hash, claimant)),
+                Some(_) => moved.push(repository::NumberTransfer { hash, to: claimant }),
                 None => {
                     let sealed = self.context.keys.seal(match_context::NUMBER, &claim.number.text)?;
-                    added
-                        .push(json!({"h": hash, "k": claimant, "n": sealed, "c": claim.number.class.as_str(), "e": claim.event}));
+                    let (key, class) = (persons[person], claim.number.class.as_str());
+                    added.push(repository::NewNumber { hash, key, sealed, class, event: &claim.event });
                 }
             }
             owners.insert(hash.to_owned(), claimant.to_owned());
         }
-        write::execute_rows(tx, write::TRANSFER_NUMBERS, moved, &[]).await?;
-        write::execute_json_rows(tx, ADD, added, "h", &[clock::millis().into()]).await?;
+        repository::transfer_numbers(tx, &moved).await?;
+        repository::insert_unheld_numbers(tx, &added, clock::millis()).await?;
         Ok(owners)
     }
 
     async fn save_states(&self, tx: &mut Tx, states: &[PersonState]) -> Result<(), Error> {
-        write::execute_rows(tx, write::CHANGE_PERSONS, write::golden_rows(states.iter(), &self.context)?, &[]).await?;
-        write::execute_rows(tx, zero_numbers::CLAIM, zero_numbers::claims(states.iter(), &self.context), &[]).await
+        repository::update_profiles(tx, &write::golden_rows(states.iter(), &self.context)?).await?;
+        repository::upsert_zero_number_claims(tx, &zero_numbers::claims(states.iter(), &self.context)).await
     }
 }

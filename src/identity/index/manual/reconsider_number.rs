@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use crate::repository;
 use crate::{
     index::{StoreIndex, load, match_context::Statement, memory_index::seq_index, person_state::PersonState, remark::OTHER_NAME},
     linkage::dispute::Dispute,
@@ -10,17 +11,6 @@ use crate::{
 use db::{Error, Tx};
 use errors::Fault;
 use model::{clock, event::PersonKey};
-
-/// Selects a person, and the persons without an ID number who were reviewed for giving one of that person's numbers.
-const SELECT_DISPUTANTS: &str = "SELECT seq FROM person WHERE person_key IN (SELECT $1 UNION SELECT COALESCE(d.new_key, q.person_key) FROM review_item q \
-     LEFT JOIN person_redirect d ON d.old_key = q.person_key \
-     WHERE q.other_key IN (SELECT $1 UNION SELECT old_key FROM person_redirect WHERE new_key = $1) AND q.reason = $2 \
-     AND NOT EXISTS (SELECT 1 FROM person_identifier i WHERE i.person_key = COALESCE(d.new_key, q.person_key) AND i.active = 1))";
-/// Closes the open review tasks about the number between two persons. Postponed tasks are left to the reviewer who postponed
-/// them.
-const CLOSE_AS_PARTED: &str = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $4 \
-     WHERE person_key IN ($1, $2) AND other_key IN ($1, $2) AND person_key <> other_key AND reason = $3 \
-     AND closed_at = 0 AND postponed_at = 0";
 
 impl StoreIndex {
     /// Transfers one of `holder`'s ID numbers to a claimant with better evidence for it, if there is exactly one such
@@ -36,9 +26,8 @@ impl StoreIndex {
                 // give a made-up number.
                 let are_different = claimant.sources(number) > holder_state.sources(number)
                     && self.are_marked_different(tx, holder, &claimant.key).await?;
-                better.extend(
-                    self.is_better((number, statement), [holder_state, claimant], are_different).then_some(&claimant.key),
-                );
+                better
+                    .extend(self.is_better(number, statement, [holder_state, claimant], are_different).then_some(&claimant.key));
             }
             if let [claimant] = better[..] {
                 if holder_state.numbers.len() > 1 || holder_state.best_statement_with(number).is_none() {
@@ -52,11 +41,11 @@ impl StoreIndex {
     }
 
     pub(super) async fn disputants(&self, tx: &mut Tx, holder: &PersonKey) -> Result<Vec<Arc<PersonState>>, Error> {
-        let rows = tx.read(SELECT_DISPUTANTS, &[holder.as_str().into(), OTHER_NAME.into()]).await?;
-        load::read(tx, &self.context, &rows.iter().map(|row| seq_index(row.int(0))).collect::<Vec<_>>()).await
+        let seqs: Vec<u32> = repository::disputant_seqs(tx, holder, OTHER_NAME).await?.into_iter().map(seq_index).collect();
+        load::read(tx, &self.context, &seqs).await
     }
 
-    fn is_better(&self, (number, statement): (&str, &Statement), states: [&PersonState; 2], are_different: bool) -> bool {
+    fn is_better(&self, number: &str, statement: &Statement, states: [&PersonState; 2], are_different: bool) -> bool {
         let mut engine = self.context.engine();
         let [holder, claimant] = states.map(|state| engine.add_stored_person(state.to_engine_person()));
         if are_different {
@@ -73,8 +62,7 @@ impl StoreIndex {
 /// Closes the review task between two persons once the ownership of the ID number is settled, and reruns their rules. While
 /// the task is open, the rules apply the death of one person to the other.
 pub(super) async fn close_number_review(tx: &mut Tx, pair: [&PersonKey; 2]) -> Result<(), Error> {
-    let args = [pair[0].as_str().into(), pair[1].as_str().into(), OTHER_NAME.into(), clock::millis().into()];
-    tx.execute(CLOSE_AS_PARTED, &args).await?;
+    repository::close_pair_as_parted(tx, pair[0], pair[1], OTHER_NAME, clock::millis()).await?;
     let persons: db::Rows = pair.into_iter().collect();
     versions::facts::mark_due(tx, persons).await
 }

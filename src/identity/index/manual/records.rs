@@ -3,13 +3,9 @@
 use std::collections::BTreeSet;
 
 use crate::index::{StoreIndex, number::classify, standard::RawAttributes};
-use db::{Error, Row, Tx};
+use crate::repository;
+use db::{Error, Tx};
 use model::event::PersonKey;
-
-/// The last column is the time of the person's last merge, 0 if there was none.
-const RECORDS: &str = "SELECT s.reference_id, s.system || '/' || s.reference, s.first_key, s.linked_at, t.sealed, \
-     (SELECT COALESCE(MAX(r.at), 0) FROM person_redirect r WHERE r.new_key = $1) \
-     FROM source_record s LEFT JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1 ORDER BY s.reference_id";
 
 /// A source record of the person being split.
 #[derive(Clone)]
@@ -24,15 +20,14 @@ pub(super) struct SplitRecord {
 }
 
 impl SplitRecord {
-    fn of(row: &Row) -> Self {
-        let (linked_at, merged_at) = (row.int(3), row.int(5));
-        let is_new = merged_at > 0 && linked_at > merged_at;
-        Self { id: row.text(0), name: row.text(1), first_key: row.text(2), linked_at, is_new }
+    fn of(row: repository::RecordToSplit) -> Self {
+        let repository::RecordToSplit { id, name, first_key, linked_at, merged_at, .. } = row;
+        Self { id, name, first_key, linked_at, is_new: merged_at > 0 && linked_at > merged_at }
     }
 }
 
 pub(super) async fn records_of(tx: &mut Tx, key: &PersonKey) -> Result<Vec<SplitRecord>, Error> {
-    Ok(tx.read(RECORDS, &[key.as_str().into()]).await?.iter().map(SplitRecord::of).collect())
+    Ok(repository::records_to_split(tx, key).await?.into_iter().map(SplitRecord::of).collect())
 }
 
 impl StoreIndex {
@@ -43,12 +38,12 @@ impl StoreIndex {
         key: &PersonKey,
     ) -> Result<Vec<(SplitRecord, RawAttributes)>, Error> {
         let mut all = Vec::new();
-        for row in tx.read(RECORDS, &[key.as_str().into()]).await? {
-            let attributes = match row.optional_text(4) {
-                Some(sealed) => self.context.unseal(&sealed)?,
+        for row in repository::records_to_split(tx, key).await? {
+            let attributes = match &row.sealed {
+                Some(sealed) => self.context.unseal(sealed)?,
                 None => RawAttributes::default(),
             };
-            all.push((SplitRecord::of(&row), comparable(attributes)));
+            all.push((SplitRecord::of(row), comparable(attributes)));
         }
         Ok(all)
     }

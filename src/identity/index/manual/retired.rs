@@ -3,17 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::records::SplitRecord;
+use crate::repository;
 use db::{Error, Tx};
 use model::event::PersonKey;
-
-/// Selects a person's retired keys, oldest first, because the oldest key of a side is revived.
-const REDIRECTS: &str = "SELECT r.old_key, r.at, \
-     (SELECT COUNT(*) FROM source_record s WHERE s.person_key = $1 AND s.first_key = r.old_key) \
-     FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
-/// Selects the records that each retired key had at its last merge.
-const RECORDS_AT_MERGE: &str = "SELECT r.old_key, m.id FROM person_redirect r CROSS JOIN identity_moved m WHERE r.new_key = $1 \
-     AND m.change = (SELECT e.id FROM identity_event e WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) \
-     ORDER BY e.at DESC LIMIT 1) AND m.kind = 'record'";
 
 /// A retired key that redirects to the person.
 pub(super) struct RetiredKey {
@@ -41,10 +33,10 @@ impl RetiredKey {
 
 /// Loads the retired keys that redirect to a person, oldest first.
 pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<RetiredKey>, Error> {
-    let (mut all, logged) = (Vec::new(), tx.read(RECORDS_AT_MERGE, &[key.as_str().into()]).await?);
-    for row in tx.read(REDIRECTS, &[key.as_str().into()]).await? {
-        let logged_records = logged.iter().filter(|record| record.str(0) == row.str(0)).map(|record| record.text(1)).collect();
-        all.push(RetiredKey { key: row.text(0), at: row.int(1), logged_records, is_first: row.int(2) > 0 });
+    let (mut all, logged) = (Vec::new(), repository::records_by_retired_key(tx, key).await?);
+    for repository::RetiredKeyUse { key, at, is_first } in repository::retired_keys_by_age(tx, key).await? {
+        let logged_records = logged.iter().filter(|record| record.key == key).map(|record| record.record_id.clone()).collect();
+        all.push(RetiredKey { key, at, logged_records, is_first });
     }
     Ok(all)
 }

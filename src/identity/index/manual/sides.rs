@@ -3,16 +3,14 @@
 use std::collections::BTreeSet;
 
 use super::{
-    change::Change,
+    Change,
     merged_numbers::MergedNumbers,
     records::{SplitRecord, belongs_to_first},
 };
 use crate::index::{StoreIndex, standard::RawAttributes};
+use crate::repository;
 use db::{Error, Tx};
 use model::event::PersonKey;
-
-/// The records that a merge moved.
-pub(super) const MERGED_RECORDS: &str = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'record'";
 
 type Parts = (Vec<SplitRecord>, Vec<SplitRecord>);
 
@@ -27,11 +25,8 @@ impl StoreIndex {
         numbers: &mut MergedNumbers,
     ) -> Result<Parts, Error> {
         let all = self.records_with_attributes(tx, key).await?;
-        let logged: BTreeSet<String> =
-            tx.read(MERGED_RECORDS, &[change.id.as_str().into()]).await?.iter().map(|row| row.text(0)).collect();
-        let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 AND at > $2";
-        let joined = tx.read(sql, &[key.as_str().into(), change.at.into()]).await?;
-        let joined: BTreeSet<String> = joined.iter().map(|row| row.text(0)).collect();
+        let logged: BTreeSet<String> = repository::merged_records(tx, &change.id).await?.into_iter().collect();
+        let joined: BTreeSet<String> = repository::keys_retired_since(tx, key, change.at).await?.into_iter().collect();
         let (mut moved, mut stay, mut since) = (Vec::new(), Vec::new(), Vec::new());
         for (record, attributes) in all {
             let was_moved = logged.contains(&record.id);

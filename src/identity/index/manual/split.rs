@@ -2,22 +2,19 @@
 
 use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
-
 use super::{
     DecisionContext, NO_RECORD, NOTHING_LEFT,
     merged_numbers::{moved_with_keys, restore_numbers},
     records::{SplitRecord, records_of},
     retired::{RetiredKey, key_to_revive, redirects, retired_of},
-    review_tasks,
 };
 use crate::index::{
-    StoreIndex, decision_lock,
+    StoreIndex,
     golden::{self, GoldenRecord},
-    reassign::{announce, reassign, record_new_households},
-    write,
+    reassign::{announce, reassign},
 };
-use db::{Arg, Error, Tx};
+use crate::repository;
+use db::{Error, Tx};
 use errors::Fault;
 use model::{clock, event::PersonKey};
 
@@ -45,14 +42,6 @@ pub(super) struct SplitPlan<'a> {
     pub redirects: &'a [RetiredKey],
 }
 
-const ADD: &str = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
-     VALUES ($1, 'active', $2, 1, $3, (SELECT COALESCE(MAX(seq), 0) + 1 FROM person), \
-     (SELECT turn FROM identity_turn WHERE name = 'index'))";
-/// Bumps the revision of the retired keys of both sides, because their redirects may have changed.
-const BUMP_RETIRED_KEYS: &str = "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') \
-     WHERE person_key IN (SELECT old_key FROM person_redirect WHERE new_key = $1 OR new_key = $2)";
-const MOVE: &str = "UPDATE source_record SET person_key = $2 WHERE reference_id IN (SELECT value ->> 'r' FROM {rows})";
-
 impl StoreIndex {
     /// Splits the given records from the other records of a person, and marks the two resulting persons as different.
     ///
@@ -73,7 +62,6 @@ impl StoreIndex {
     ) -> Result<SplitResult, Fault> {
         let (key, _) = self.lock_person(tx, key).await?;
         let failed = |error: Error| error.fault();
-        Box::pin(self.backfill_merge_log(tx, &key)).await.map_err(failed)?;
         let record = records_of(tx, &key).await.map_err(failed)?;
         let redirects = redirects(tx, &key).await.map_err(failed)?;
         let (mut named, rest) = partition_records(record, records)?;
@@ -104,10 +92,10 @@ impl StoreIndex {
         };
         let plan = SplitPlan { key: &key, new: &new, moved: &moved, stay: &stay, redirects: &redirects };
         let change = self.apply_split(tx, &plan, decision).await.map_err(failed)?;
-        let merge = decision_lock::last_merge(tx, new.as_str()).await.map_err(failed)?;
+        let merge = repository::last_merge(tx, new.as_str()).await.map_err(failed)?;
         Box::pin(self.restore_rejections(tx, &merge.id, &key, &new)).await?;
-        review_tasks::restore_review_sides(tx, &merge.id, key.as_str(), new.as_str()).await.map_err(failed)?;
-        review_tasks::move_with_records(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
+        repository::restore_review_sides(tx, &merge.id, key.as_str(), new.as_str()).await.map_err(failed)?;
+        repository::move_tasks_with_records(tx, key.as_str(), new.as_str()).await.map_err(failed)?;
         self.mark_different(tx, &key, &new, "split").await?;
         // Do this before the rebuild, which gives the kept key every number that its records give.
         restore_numbers(tx, &numbers, &new).await.map_err(failed)?;
@@ -122,19 +110,19 @@ impl StoreIndex {
         plan: &SplitPlan<'_>,
         decision: &DecisionContext,
     ) -> Result<String, Error> {
-        self.move_records(tx, plan.moved, plan.new).await?;
-        self.redirect_retired_keys(tx, plan).await?;
+        let records: Vec<&str> = plan.moved.iter().map(|record| record.id.as_str()).collect();
+        repository::move_records(tx, &records, plan.new).await?;
+        redirect_retired_keys(tx, plan).await?;
         let (kept, new) = (plan.key.as_str(), plan.new.as_str());
         let [reassigned, _] = reassign(tx, &self.context.keys, kept, new).await?;
-        tx.execute(BUMP_RETIRED_KEYS, &[kept.into(), new.into()]).await?;
-        let change = announce(tx, "split", [kept, new], &decision.event, &reassigned.all).await?;
-        record_new_households(tx, &change, &reassigned.new_households).await?;
+        repository::touch_retired_keys(tx, kept, new).await?;
+        let change = announce(tx, "split", kept, new, &decision.event, &reassigned.all).await?;
+        repository::log_split_households(tx, &reassigned.new_households, &change).await?;
         Ok(change)
     }
 
     pub(super) async fn revive(&self, tx: &mut Tx, old: &str) -> Result<PersonKey, Error> {
-        tx.execute("DELETE FROM person_redirect WHERE old_key = $1", &[old.into()]).await?;
-        tx.execute("UPDATE person SET state = 'active', version = version + 1 WHERE person_key = $1", &[old.into()]).await?;
+        repository::revive_key(tx, old).await?;
         Ok(PersonKey::from(old.to_owned()))
     }
 
@@ -143,27 +131,16 @@ impl StoreIndex {
         let first = moved.first().map_or("", |record| &record.id);
         let key = self.context.person_key(&[first, "split", from.as_str(), &now.to_string()]);
         let profile = golden::seal(&self.context.keys, &GoldenRecord::default())?;
-        tx.execute(ADD, &[key.as_str().into(), profile.into(), now.into()]).await?;
+        repository::insert_split_person(tx, &key, profile, now).await?;
         Ok(key)
     }
+}
 
-    async fn move_records(&self, tx: &mut Tx, moved: &[SplitRecord], new: &PersonKey) -> Result<(), Error> {
-        let rows: Value = moved.iter().map(|record| json!({"r": record.id})).collect();
-        tx.execute(MOVE, &[Arg::from(&rows), new.as_str().into()]).await.map(|_| ())
-    }
-
-    /// Redirects a retired key to the new person if all its records moved there.
-    async fn redirect_retired_keys(
-        &self,
-        tx: &mut Tx,
-        SplitPlan { new, moved, stay, redirects, .. }: &SplitPlan<'_>,
-    ) -> Result<(), Error> {
-        let moving_keys = retired_of(moved, stay, redirects);
-        let rows: Vec<Value> =
-            moving_keys.iter().filter(|old| *old != new.as_str()).map(|old| json!({"old": old, "new": new})).collect();
-        let sql = "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE old_key = value ->> 'old'";
-        write::execute_json_rows(tx, sql, rows, "old", &[]).await.map(|_| ())
-    }
+/// Redirects a retired key to the new person if all its records moved there.
+async fn redirect_retired_keys(tx: &mut Tx, plan: &SplitPlan<'_>) -> Result<(), Error> {
+    let moving = retired_of(plan.moved, plan.stay, plan.redirects);
+    let moving: Vec<&str> = moving.iter().map(String::as_str).filter(|old| *old != plan.new.as_str()).collect();
+    repository::repoint_redirects(tx, &moving, plan.new).await
 }
 
 /// Partitions a person's records into those named in `records` and the rest.

@@ -6,17 +6,16 @@
 use serde::Serialize;
 
 use super::{
-    DecisionContext, MARKED_DIFFERENT, NOTHING_LEFT,
-    change::{COLUMNS, Change, NO_CHANGE, later_decisions, no_change},
+    Change, DecisionContext, MARKED_DIFFERENT, NOTHING_LEFT,
+    change::{NO_CHANGE, later_decisions, no_change},
     followup_reviews::close_followup_reviews,
     merged_numbers::{moved_by_merge, restore_numbers},
-    pair,
     retired::redirects,
     review_tasks,
-    sides::MERGED_RECORDS,
     split::SplitPlan,
 };
-use crate::index::{StoreIndex, decision_lock, reassign::rejoin};
+use crate::index::{StoreIndex, reassign::rejoin};
+use crate::repository::{self, Reader};
 use db::{Error, Tx};
 use errors::{Code, Fault};
 use model::event::PersonKey;
@@ -25,9 +24,6 @@ use model::event::PersonKey;
 pub const ALREADY_UNDONE: Code = Code::new(5021);
 /// Error code: later decisions about the same persons depend on the change.
 pub const HAS_DEPENDENTS: Code = Code::new(5022);
-
-/// The `cannot_link` reason for two persons whose merge was undone.
-pub(super) const UNDONE: &str = "undone";
 
 /// The result of an undo.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -54,10 +50,8 @@ impl StoreIndex {
     /// failed.
     pub async fn undo(&self, tx: &mut Tx, id: &str, decision: &DecisionContext) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
-        decision_lock::lock_and_increment(tx).await.map_err(failed)?;
-        let sql = format!("SELECT {COLUMNS} FROM identity_event e WHERE e.id = $1");
-        let found = tx.read(&sql, &[id.into()]).await.map_err(failed)?;
-        let change = found.first().map(Change::of).ok_or_else(no_change)?;
+        repository::lock_and_increment(tx).await.map_err(failed)?;
+        let change = repository::change(Reader::Tx(tx), id).await.map_err(failed)?.ok_or_else(no_change)?;
         if !change.undone.is_empty() {
             return Err(already_undone());
         }
@@ -66,21 +60,19 @@ impl StoreIndex {
             return Err(fault.hint("`civilhub identity split` separates a record from a person"));
         }
         let (one, other) = (self.lock_person(tx, &change.person_key).await?.0, self.lock_person(tx, &change.other_key).await?.0);
-        let later = later_decisions(tx, (&one, &other), change.at).await.map_err(failed)?;
+        let later = later_decisions(tx, &one, &other, change.at).await.map_err(failed)?;
         if !later.is_empty() {
             return Err(has_dependents(&later));
         }
         let undone = match (change.is_merge(), one == other) {
             (true, true) => self.unmerge(tx, &change, one, decision).await?,
-            (false, false) => self.unsplit(tx, &change, (&one, &other), decision).await?,
+            (false, false) => self.unsplit(tx, &change, &one, &other, decision).await?,
             _ => return Err(already_undone()),
         };
-        let sql = "UPDATE identity_event SET undone = $2 WHERE id = $1";
-        tx.execute(sql, &[id.into(), undone.change.as_str().into()]).await.map_err(failed)?;
+        repository::set_undone(tx, id, &undone.change).await.map_err(failed)?;
         // Undoing an undo counts as an ordinary decision.
         if change.undoes.is_empty() {
-            let sql = "UPDATE identity_event SET undoes = $2 WHERE id = $1";
-            tx.execute(sql, &[undone.change.as_str().into(), id.into()]).await.map_err(failed)?;
+            repository::set_undoes(tx, &undone.change, id).await.map_err(failed)?;
         }
         Box::pin(self.open_followup_reviews(tx, &[&undone.person_key, &undone.other_key], None)).await?;
         Ok(undone)
@@ -90,33 +82,27 @@ impl StoreIndex {
         &self,
         tx: &mut Tx,
         change: &Change,
-        (one, other): (&PersonKey, &PersonKey),
+        one: &PersonKey,
+        other: &PersonKey,
         decision: &DecisionContext,
     ) -> Result<Undone, Fault> {
         // One side may since have been merged automatically with a third person whom a reviewer marked as different from the
         // other side.
-        let sql = format!(
-            "SELECT reason FROM cannot_link WHERE lifted_at = 0 AND reason IN ('review', 'split', '{UNDONE}') AND {} \
-             AND NOT (one_key IN ($3, $4) AND other_key IN ($3, $4))",
-            pair()
-        );
-        let keys = [one, other, &change.person_key, &change.other_key].map(|key| key.as_str().into());
-        if !tx.read(&sql, &keys).await.map_err(|error| error.fault())?.is_empty() {
+        if !repository::other_manual_marks(tx, one, other, change).await.map_err(|error| error.fault())?.is_empty() {
             let fault = Fault::new(MARKED_DIFFERENT, "another manual decision marked the two persons as different");
             return Err(fault.hint("`identity merge` overrides that decision with `--despite`"));
         }
-        close_followup_reviews(tx, [one, other], change.at).await.map_err(|error| error.fault())?;
+        close_followup_reviews(tx, one, other, change.at).await.map_err(|error| error.fault())?;
         let merged = self.merge(tx, one, other, &DecisionContext { event: decision.event.clone(), despite: true }).await?;
         Box::pin(self.uncorrect(tx, change, &merged.person_key)).await?;
         Box::pin(rejoin(tx, &change.id)).await.map_err(|error| error.fault())?;
-        let records = tx.read(MERGED_RECORDS, &[merged.change.as_str().into()]).await.map_err(|error| error.fault())?.len();
+        let records = repository::merged_records(tx, &merged.change).await.map_err(|error| error.fault())?.len();
         let (undone, kind) = (change.id.clone(), change.kind.clone());
         Ok(Undone { undone, kind, person_key: merged.person_key, other_key: merged.retired_key, records, change: merged.change })
     }
 
     async fn unmerge(&self, tx: &mut Tx, change: &Change, key: PersonKey, decision: &DecisionContext) -> Result<Undone, Fault> {
         let failed = |error: Error| error.fault();
-        Box::pin(self.backfill_merge_log(tx, &key)).await.map_err(failed)?;
         let mut numbers = moved_by_merge(tx, &change.id, &key).await.map_err(failed)?;
         let (moved, stay) = self.sides(tx, change, &key, &mut numbers).await.map_err(failed)?;
         if moved.is_empty() || stay.is_empty() {
@@ -130,9 +116,9 @@ impl StoreIndex {
         let done = self.apply_split(tx, &plan, decision).await.map_err(failed)?;
         Box::pin(self.restore_rejections(tx, &change.id, &key, &old)).await?;
         review_tasks::reopen_answered(tx, change).await.map_err(failed)?;
-        review_tasks::move_with_records(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
-        let overruled = Box::pin(self.overruled(tx, &key, &old, change.at)).await?;
-        self.mark_different(tx, &key, &old, overruled.as_deref().unwrap_or(UNDONE)).await?;
+        repository::move_tasks_with_records(tx, key.as_str(), old.as_str()).await.map_err(failed)?;
+        let overruled = Box::pin(repository::overruled_reason(tx, &key, &old, change.at)).await.map_err(failed)?;
+        self.mark_different(tx, &key, &old, overruled.as_deref().unwrap_or(repository::UNDONE)).await?;
         Box::pin(self.rebuild_parts(tx, &key, &old)).await?;
         // Unlike in a split, do this after the rebuild. A number that both give returns to its holder from before the merge.
         restore_numbers(tx, &numbers, &old).await.map_err(failed)?;
@@ -147,7 +133,7 @@ impl StoreIndex {
     /// Returns whether the two persons are marked as different only because their merge was undone.
     pub(in crate::index) async fn is_undone(&self, tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<bool, Fault> {
         let reasons = self.cannot_link_reasons(tx, one, other).await?;
-        Ok(!reasons.is_empty() && reasons.iter().all(|reason| reason == UNDONE))
+        Ok(!reasons.is_empty() && reasons.iter().all(|reason| reason == repository::UNDONE))
     }
 }
 

@@ -7,24 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use db::{Arg, Error, Store};
+use crate::repository;
+use db::{Error, Store};
 use model::event::{ContentHash, Event};
-
-/// Selects a key's current target, and whether the event is still filed under the key: `there`, `left`, or empty if it never
-/// was.
-const FILED: &str = "SELECT value ->> 0, value ->> 1, \
-        COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 0), value ->> 0), \
-        COALESCE((SELECT CASE WHEN e.records = '' THEN 'left' ELSE 'there' END FROM person_event e \
-            WHERE e.person_key = value ->> 0 AND e.event_id = value ->> 1), '') FROM {rows}";
-/// Selects the other person of every merge and split of the given keys.
-const SELECT_RELATED_KEYS: &str = "SELECT i.other_key FROM identity_event i WHERE i.person_key IN (SELECT value ->> 0 FROM {rows}) \
-     UNION SELECT i.person_key FROM identity_event i WHERE i.other_key IN (SELECT value ->> 0 FROM {rows})";
-/// Selects the events whose current key was once retired and came back without the event. A receiver that learns of that
-/// merge only now would move the event to a namesake, and no split would move it back.
-const AT_RISK: &str = "SELECT value ->> 0, value ->> 1 FROM {rows} CROSS JOIN identity_event m \
-     WHERE m.other_key = value ->> 2 AND COALESCE(m.kind = 'person.merged', FALSE) AND NOT EXISTS ( \
-        SELECT 1 FROM identity_event s CROSS JOIN identity_moved l WHERE s.other_key = m.other_key AND s.person_key = m.person_key \
-        AND s.at >= m.at AND l.change = s.id AND l.kind = 'event' AND l.id = value ->> 1)";
 
 /// Replaces the person keys in outgoing events with the current keys. Returns for each event whether it changed.
 ///
@@ -59,9 +44,10 @@ pub async fn refresh_keys(store: &Store, events: &mut [Event]) -> Result<Vec<boo
 /// The database failed.
 pub async fn filed_under(store: &Store, event: &str, keys: &[String]) -> Result<Vec<String>, Error> {
     let mut current = BTreeSet::new();
-    for row in store.read(FILED, &[Arg::rows(keys.iter().map(|key| (key.as_str(), event)))]).await? {
-        let new_owner = if row.str(3) == "left" { owner(store, row.str(0), event).await? } else { None };
-        current.insert(new_owner.unwrap_or_else(|| row.text(0)));
+    let mentions: Vec<_> = keys.iter().map(|key| repository::EventKey { key, event }).collect();
+    for status in repository::key_statuses(store, &mentions).await? {
+        let new_owner = if status.filing == repository::Filing::Moved { owner(store, &status.key, event).await? } else { None };
+        current.insert(new_owner.unwrap_or(status.key));
     }
     Ok(current.into_iter().collect())
 }
@@ -91,17 +77,24 @@ async fn changed(store: &Store, mentions: BTreeSet<(String, String)>) -> Result<
     if mentions.is_empty() {
         return Ok(current);
     }
-    for row in store.read(FILED, &[Arg::rows(mentions)]).await? {
-        let new_owner = if row.str(3) == "left" { owner(store, row.str(0), row.str(1)).await? } else { None };
-        let now = new_owner.unwrap_or_else(|| row.text(2));
-        if now != row.str(0) {
-            current.insert((row.text(0), row.text(1)), now);
+    let mentions: Vec<_> = mentions.iter().map(|(key, event)| repository::EventKey { key, event }).collect();
+    for repository::KeyStatus { key, event_id, current_key, filing } in repository::key_statuses(store, &mentions).await? {
+        let new_owner = if filing == repository::Filing::Moved { owner(store, &key, &event_id).await? } else { None };
+        let now = new_owner.unwrap_or(current_key);
+        if now != key {
+            current.insert((key, event_id), now);
         }
     }
     if !current.is_empty() {
-        let mentions = Arg::rows(current.iter().map(|((key, event), now)| (key, event, now)));
-        for row in store.read(AT_RISK, &[mentions]).await? {
-            current.remove(&(row.text(0), row.text(1)));
+        let replacements: Vec<_> = current
+            .iter()
+            .map(|((key, event), current_key)| repository::KeyReplacement {
+                mention: repository::EventKey { key, event },
+                current_key,
+            })
+            .collect();
+        for mention in repository::unsafe_replacements(store, &replacements).await? {
+            current.remove(&(mention.key, mention.event_id));
         }
     }
     Ok(current)
@@ -114,11 +107,12 @@ async fn changed(store: &Store, mentions: BTreeSet<(String, String)>) -> Result<
 async fn owner(store: &Store, key: &str, event: &str) -> Result<Option<String>, Error> {
     let (mut related, mut new) = (BTreeSet::from([key.to_owned()]), vec![key.to_owned()]);
     while !new.is_empty() {
-        let rows = store.read(SELECT_RELATED_KEYS, &[Arg::rows(&new)]).await?;
-        new = rows.iter().map(|row| row.text(0)).filter(|key| related.insert(key.clone())).collect();
+        let keys = repository::related_keys(store, &new).await?;
+        new = keys.into_iter().filter(|key| related.insert(key.clone())).collect();
     }
-    let mentions = Arg::rows(related.iter().map(|key| (key.as_str(), event)));
-    let rows = store.read(FILED, &[mentions]).await?;
-    let mut owners: BTreeSet<String> = rows.iter().filter(|row| row.str(3) == "there").map(|row| row.text(2)).collect();
+    let mentions: Vec<_> = related.iter().map(|key| repository::EventKey { key, event }).collect();
+    let filed =
+        repository::key_statuses(store, &mentions).await?.into_iter().filter(|status| status.filing == repository::Filing::Filed);
+    let mut owners: BTreeSet<String> = filed.map(|status| status.current_key).collect();
     Ok(owners.pop_first().filter(|_| owners.is_empty()))
 }

@@ -4,35 +4,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PersonPair, ReassignedEvents, Reassignment, Reassignments};
-use crate::index::{decision_lock, write};
-use db::{Arg, Error, Row, Rows, Tx};
+use crate::repository::foreign::{FactTie, FactVersion, ObjectVersion, PersonEvent};
+use crate::repository::{self, OwnedRecord, RecordUpdate, foreign};
+use db::{Error, Tx};
 use model::event::object_of;
 
-const UPSERT_PERSON_EVENT: &str = "INSERT INTO person_event (person_key, event_id, records) SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows} \
-     WHERE true ON CONFLICT (person_key, event_id) DO UPDATE SET records = excluded.records \
-     WHERE person_event.records <> excluded.records";
-const EVENTS: &str = "SELECT e.person_key, e.event_id, e.records FROM {rows} CROSS JOIN person_event e \
-     WHERE e.person_key = value ->> 0 AND e.records <> ''";
-const RECORDS: &str = "SELECT person_key, reference_id, system FROM source_record WHERE person_key IN ($1, $2)";
-const OWNER: &str = "SELECT person_key FROM source_record WHERE reference_id >= $1 AND reference_id < $2";
-const SELECT_UPDATES: &str = "SELECT s.person_key, h.event_id, s.reference_id FROM source_record s CROSS JOIN said h \
-     WHERE h.reference_id = s.reference_id AND s.person_key IN ($1, $2)";
-/// Selects all versions of the facts that refer to one of the given person keys.
-const SELECT_FACT_VERSIONS: &str = "WITH named AS (SELECT f.object_id, f.event_id, f.system, f.dataset, f.subject \
-        FROM (SELECT value ->> 0 AS k FROM {rows}) g \
-        CROSS JOIN fact_link l CROSS JOIN fact f WHERE l.kind = 'person' AND l.value = g.k AND f.object_id = l.object_id) \
-     SELECT object_id, event_id, system, dataset, subject FROM named \
-     UNION SELECT n.object_id, p.event_id, n.system, n.dataset, n.subject FROM named n CROSS JOIN object_past p \
-     WHERE p.object_id = n.object_id";
-/// Selects all versions of other objects, labelled with the object ID and system of a given fact.
-const SELECT_RELATED_VERSIONS: &str = "SELECT value ->> 0, event_id, value ->> 1 FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 2 \
-     UNION ALL SELECT value ->> 0, event_id, value ->> 1 FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 2";
-/// Selects the households and cases of those facts, qualified by system, with the time each fact was stored.
-const TIES: &str = "SELECT f.object_id, f.system || '/' || t.kind || '/' || t.value, f.at FROM (SELECT value ->> 0 AS k FROM {rows}) g \
-     CROSS JOIN fact_link l CROSS JOIN fact f CROSS JOIN fact_link t WHERE l.kind = 'person' AND l.value = g.k \
-     AND f.object_id = l.object_id AND t.object_id = l.object_id AND COALESCE(t.kind IN ('household', 'case') AND t.gone = 0, FALSE)";
-
-/// Placeholder for the record marks of an event that an earlier hub version stored without any.
+/// Placeholder for the record marks of an event that was stored in format 1, which has none.
 const UNKNOWN: &str = "?";
 /// Length of a [`RecordMark`], in hex digits.
 const DIGITS: usize = 12;
@@ -68,12 +45,12 @@ impl RecordMark {
 pub async fn record_mentions(tx: &mut Tx, mut named: Vec<(&str, &str, RecordMark)>) -> Result<(), Error> {
     named.sort_unstable();
     named.dedup();
-    let mut rows = Rows::default();
+    let mut rows = Vec::new();
     for same in named.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
         let marks: Vec<&str> = same.iter().map(|(.., mark)| mark.as_str()).collect();
-        rows.push((same[0].0, same[0].1, marks.join(" ")));
+        rows.push(foreign::Mention { person: same[0].0, event: same[0].1, marks: marks.join(" ") });
     }
-    if rows.is_empty() { Ok(()) } else { tx.put(UPSERT_PERSON_EVENT, [rows.into()]).await }
+    foreign::upsert_mentions(tx, &rows).await
 }
 
 /// Refiles each event of two persons under the person who now owns the source records that it mentions.
@@ -81,16 +58,17 @@ pub(super) async fn reassign_events<'a>(
     tx: &mut Tx,
     pair: &PersonPair<'a>,
 ) -> Result<(Reassignments<'a>, [ReassignedEvents; 2]), Error> {
-    let (events, records) = (tx.read(EVENTS, &pair.keys()).await?, tx.read(RECORDS, &pair.now.map(Arg::from)).await?);
+    let (events, records) =
+        (foreign::events_of_persons(tx, pair.keys()).await?, repository::records_of_pair(tx, pair.now[0], pair.now[1]).await?);
     let owners: BTreeMap<RecordMark, usize> =
-        records.iter().map(|row| (RecordMark::of(row.str(1)), pair.side(row.str(0)))).collect();
+        records.iter().map(|row| (RecordMark::of(row.id.as_str()), pair.side(row.person_key.as_str()))).collect();
     let inferred = infer(tx, pair, &events, &records).await?;
     let mut marks: BTreeMap<(&str, &str), BTreeSet<&str>> = BTreeMap::new();
     let (mut reassigned, mut mentioned) = (BTreeSet::new(), BTreeSet::new());
     for row in &events {
-        let (key, event, side) = (row.str(0), row.str(1), pair.side(row.str(0)));
+        let (key, event, side) = (row.person_key.as_str(), row.event_id.as_str(), pair.side(row.person_key.as_str()));
         marks.entry((key, event)).or_default();
-        for mark in row.str(2).split(' ') {
+        for mark in row.marks.split(' ') {
             let owner = *if mark == UNKNOWN { inferred.get(event) } else { owners.get(&RecordMark::of(mark)) }.unwrap_or(&side);
             marks.entry((if owner == side { key } else { pair.now[owner] }, event)).or_default().insert(mark);
             mentioned.insert((event, owner));
@@ -98,8 +76,11 @@ pub(super) async fn reassign_events<'a>(
         }
     }
     marks.retain(|(_, event), _| reassigned.contains(&(event, 0)) || reassigned.contains(&(event, 1)));
-    let rows = marks.into_iter().map(|(named, marks)| (named, Vec::from_iter(marks).join(" "))).collect();
-    write::execute_rows(tx, UPSERT_PERSON_EVENT, rows, &[]).await?;
+    let rows: Vec<_> = marks
+        .into_iter()
+        .map(|((person, event), marks)| foreign::Mention { person, event, marks: Vec::from_iter(marks).join(" ") })
+        .collect();
+    foreign::upsert_mentions(tx, &rows).await?;
     let mut result: [ReassignedEvents; 2] = Default::default();
     for (event, side) in on_one_side(mentioned.iter().copied()) {
         let direction = &mut result[1 - side];
@@ -114,15 +95,16 @@ pub(super) async fn reassign_events<'a>(
 /// Returns the other persons who own source records mentioned in the events filed under `person`.
 pub(super) async fn other_owners(tx: &mut Tx, person: &str) -> Result<Vec<String>, Error> {
     let one = PersonPair::of(tx, [person; 2]).await?;
-    let (events, own_records) = (tx.read(EVENTS, &one.keys()).await?, tx.read(RECORDS, &one.now.map(Arg::from)).await?);
+    let (events, own_records) =
+        (foreign::events_of_persons(tx, one.keys()).await?, repository::records_of_pair(tx, person, person).await?);
     let own_records: BTreeSet<RecordMark> =
-        own_records.iter().map(|row| RecordMark::of(row.str(1))).chain([RecordMark::NONE]).collect();
-    let marks: BTreeSet<RecordMark> = events.iter().flat_map(|row| row.str(2).split(' ')).map(RecordMark::of).collect();
+        own_records.iter().map(|row| RecordMark::of(row.id.as_str())).chain([RecordMark::NONE]).collect();
+    let marks: BTreeSet<RecordMark> = events.iter().flat_map(|row| row.marks.split(' ')).map(RecordMark::of).collect();
     let mut owners = BTreeSet::new();
     for mark in marks.difference(&own_records) {
         // Across a whole province, two record IDs may share a prefix. Accept only a unique match.
-        if let [owner] = &tx.read(OWNER, &[mark.as_str().into(), format!("{}g", mark.as_str()).into()]).await?[..] {
-            owners.insert(owner.text(0));
+        if let [owner] = &repository::owners_by_id_prefix(tx, mark.as_str()).await?[..] {
+            owners.insert(owner.clone());
         }
     }
     Ok(owners.into_iter().collect())
@@ -133,29 +115,40 @@ pub(super) async fn other_owners(tx: &mut Tx, person: &str) -> Result<Vec<String
 /// - whose records the event updated
 /// - that the event's source system knows
 /// - whose records another version of the same object, household or case updated
-async fn infer(tx: &mut Tx, pair: &PersonPair<'_>, events: &[Row], records: &[Row]) -> Result<BTreeMap<String, usize>, Error> {
-    if events.iter().all(|row| !row.str(2).contains(UNKNOWN)) {
+async fn infer(
+    tx: &mut Tx,
+    pair: &PersonPair<'_>,
+    events: &[PersonEvent],
+    records: &[OwnedRecord],
+) -> Result<BTreeMap<String, usize>, Error> {
+    if events.iter().all(|row| !row.marks.contains(UNKNOWN)) {
         return Ok(BTreeMap::new());
     }
-    let (updates, versions) =
-        (tx.read(SELECT_UPDATES, &pair.now.map(Arg::from)).await?, tx.read(SELECT_FACT_VERSIONS, &pair.keys()).await?);
-    let by_update = on_one_side(updates.iter().map(|row| (row.str(1), pair.side(row.str(0)))));
-    let by_system = on_one_side(records.iter().map(|row| (row.str(2), pair.side(row.str(0)))));
+    let (updates, versions) = (
+        repository::record_updates_of_pair(tx, pair.now[0], pair.now[1]).await?,
+        foreign::fact_versions_of_persons(tx, pair.keys()).await?,
+    );
+    let by_update = on_one_side(updates.iter().map(|row| (row.event_id.as_str(), pair.side(row.person_key.as_str()))));
+    let by_system = on_one_side(records.iter().map(|row| (row.system.as_str(), pair.side(row.person_key.as_str()))));
     let holders = holders(tx, &versions).await?;
+    let all_versions = || versions.iter().map(|fact| &fact.version).chain(&holders);
     let by_object =
-        on_one_side(versions.iter().chain(&holders).filter_map(|row| Some((row.str(0), *by_update.get(row.str(1))?))));
-    let (ties, merge) = (tx.read(TIES, &pair.keys()).await?, decision_lock::last_merge(tx, pair.now[1]).await?);
+        on_one_side(all_versions().filter_map(|row| Some((row.object_id.as_str(), *by_update.get(row.event_id.as_str())?))));
+    let (ties, merge) = (foreign::fact_ties_of_persons(tx, pair.keys()).await?, repository::last_merge(tx, pair.now[1]).await?);
     // Facts stored while the persons were separate have the right key, even a payment to one person under the other's case.
     let since = if merge.revision == 0 { merge.at } else { i64::MAX };
-    let tied = on_one_side(spread(sides_by_object(pair, [events, records, &updates, &versions]), &ties).into_iter());
-    let moving = ties.iter().filter(|tie| tie.int(2) >= since && tied.get(tie.str(0)) == Some(&1));
-    let by_tie: BTreeMap<&str, usize> = moving.map(|tie| (tie.str(0), 1)).collect();
-    let of_facts = versions.iter().chain(&holders).filter_map(|row| {
-        let side = by_system.get(row.str(2)).or_else(|| by_object.get(row.str(0))).or_else(|| by_tie.get(row.str(0)))?;
-        Some((row.str(1), *side))
+    let tied = on_one_side(spread(sides_by_object(pair, events, records, &updates, &versions), &ties).into_iter());
+    let moving = ties.iter().filter(|tie| tie.at >= since && tied.get(tie.object_id.as_str()) == Some(&1));
+    let by_tie: BTreeMap<&str, usize> = moving.map(|tie| (tie.object_id.as_str(), 1)).collect();
+    let of_facts = all_versions().filter_map(|row| {
+        let side = by_system
+            .get(row.system.as_str())
+            .or_else(|| by_object.get(row.object_id.as_str()))
+            .or_else(|| by_tie.get(row.object_id.as_str()))?;
+        Some((row.event_id.as_str(), *side))
     });
     // Skip events that name both persons, because they may have updated the records of only one.
-    let of_one = on_one_side(events.iter().map(|row| (row.str(1), pair.side(row.str(0)))));
+    let of_one = on_one_side(events.iter().map(|row| (row.event_id.as_str(), pair.side(row.person_key.as_str()))));
     let all = of_facts.chain(by_update).filter(|(event, _)| of_one.contains_key(event));
     Ok(all.map(|(event, side)| (event.to_owned(), side)).collect())
 }
@@ -164,14 +157,13 @@ async fn infer(tx: &mut Tx, pair: &PersonPair<'_>, events: &[Row], records: &[Ro
 ///
 /// One source row yields both events, and only one of them updates the index. In other datasets, equal keys may be a
 /// coincidence.
-async fn holders(tx: &mut Tx, versions: &[Row]) -> Result<Vec<Row>, Error> {
+async fn holders(tx: &mut Tx, versions: &[FactVersion]) -> Result<Vec<ObjectVersion>, Error> {
     let mut persons = BTreeSet::new();
-    for version in versions.iter().filter(|version| version.str(3) == "welfare-entitlement") {
-        let person = object_of(version.str(1), &format!("/systems/{}", version.str(2)), "person/v1", version.str(4));
-        persons.insert((version.text(0), version.str(2), person));
+    for FactVersion { version, subject, .. } in versions.iter().filter(|fact| fact.dataset == "welfare-entitlement") {
+        let related_id = object_of(&version.event_id, &format!("/systems/{}", version.system), "person/v1", subject);
+        persons.insert(foreign::RelatedObject { object_id: &version.object_id, system: &version.system, related_id });
     }
-    let persons: Rows = persons.into_iter().collect();
-    tx.read(SELECT_RELATED_VERSIONS, &[persons.into()]).await
+    foreign::related_versions(tx, &Vec::from_iter(persons)).await
 }
 
 /// Returns pairs of an object and the side (0 or 1) whose records its versions updated.
@@ -180,30 +172,38 @@ async fn holders(tx: &mut Tx, versions: &[Row]) -> Result<Vec<Row>, Error> {
 /// because that record may be in any household.
 fn sides_by_object<'r>(
     pair: &PersonPair<'_>,
-    [events, records, updates, versions]: [&'r [Row]; 4],
+    events: &[PersonEvent],
+    records: &[OwnedRecord],
+    updates: &[RecordUpdate],
+    versions: &'r [FactVersion],
 ) -> BTreeSet<(&'r str, usize)> {
-    let of_facts: BTreeSet<&str> = versions.iter().map(|row| row.str(1)).collect();
-    let placed: BTreeSet<&str> = updates.iter().filter(|row| of_facts.contains(row.str(1))).map(|row| row.str(2)).collect();
-    let unsure: BTreeSet<&str> = records.iter().filter(|row| !placed.contains(row.str(1))).map(|row| row.str(2)).collect();
-    let updated: BTreeSet<(&str, usize)> = updates.iter().map(|row| (row.str(1), pair.side(row.str(0)))).collect();
+    let of_facts: BTreeSet<&str> = versions.iter().map(|fact| fact.version.event_id.as_str()).collect();
+    let placed: BTreeSet<&str> =
+        updates.iter().filter(|row| of_facts.contains(row.event_id.as_str())).map(|row| row.record_id.as_str()).collect();
+    let unsure: BTreeSet<&str> =
+        records.iter().filter(|row| !placed.contains(row.id.as_str())).map(|row| row.system.as_str()).collect();
+    let updated: BTreeSet<(&str, usize)> =
+        updates.iter().map(|row| (row.event_id.as_str(), pair.side(row.person_key.as_str()))).collect();
     let mut seen = BTreeSet::new();
-    let twice: BTreeSet<&str> = events.iter().map(|row| row.str(1)).filter(|event| !seen.insert(*event)).collect();
+    let twice: BTreeSet<&str> = events.iter().map(|row| row.event_id.as_str()).filter(|event| !seen.insert(*event)).collect();
     let mut sides = BTreeSet::new();
-    for version in versions {
-        let is_of_both = unsure.contains(version.str(2)) || twice.contains(version.str(1));
+    for FactVersion { version, .. } in versions {
+        let is_of_both = unsure.contains(version.system.as_str()) || twice.contains(version.event_id.as_str());
         sides.extend(
-            (0..2).filter(|side| is_of_both || updated.contains(&(version.str(1), *side))).map(|side| (version.str(0), side)),
+            (0..2)
+                .filter(|side| is_of_both || updated.contains(&(version.event_id.as_str(), *side)))
+                .map(|side| (version.object_id.as_str(), side)),
         );
     }
     sides
 }
 
 /// Propagates each object's sides to all objects that are connected to it through households and cases.
-fn spread<'r>(mut sided: BTreeSet<(&'r str, usize)>, ties: &'r [Row]) -> BTreeSet<(&'r str, usize)> {
+fn spread<'r>(mut sided: BTreeSet<(&'r str, usize)>, ties: &'r [FactTie]) -> BTreeSet<(&'r str, usize)> {
     loop {
         let before = sided.len();
         for (tie, side) in ties.iter().flat_map(|tie| [(tie, 0), (tie, 1)]) {
-            let ends = [(tie.str(0), side), (tie.str(1), side)];
+            let ends = [(tie.object_id.as_str(), side), (tie.group.as_str(), side)];
             if ends.iter().any(|end| sided.contains(end)) {
                 sided.extend(ends);
             }

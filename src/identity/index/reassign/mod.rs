@@ -11,16 +11,12 @@ pub mod late;
 
 use std::collections::BTreeMap;
 
-use super::{IdentityKeys, decision_lock, write};
-use db::{Arg, Error, Tx};
+use super::{IdentityKeys, decision_lock};
+use crate::repository;
+use db::{Error, Rows, Tx};
 
 pub use events::{RecordMark, record_mentions};
-pub(super) use households::{record_new_households, rejoin};
-
-const RETIRED: &str = "SELECT old_key, new_key FROM person_redirect WHERE new_key IN ($1, $2)";
-const ANNOUNCE: &str = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
-     VALUES ($1, 'person.split', $2, $3, $4, $5, 0, (SELECT turn FROM identity_turn WHERE name = 'index'))";
-const LIST: &str = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'event', value ->> 0 FROM {rows}";
+pub(super) use households::rejoin;
 
 /// Two persons between whom records have moved.
 struct PersonPair<'a> {
@@ -31,13 +27,13 @@ struct PersonPair<'a> {
 
 impl<'a> PersonPair<'a> {
     async fn of(tx: &mut Tx, now: [&'a str; 2]) -> Result<Self, Error> {
-        let retired = tx.read(RETIRED, &now.map(Arg::from)).await?;
-        let retired = retired.iter().map(|row| (row.text(0), usize::from(row.str(1) == now[1])));
+        let retired = repository::redirects_to_pair(tx, now[0], now[1]).await?;
+        let retired = retired.into_iter().map(|redirect| (redirect.old_key, usize::from(redirect.new_key == now[1])));
         Ok(Self { now, sides: retired.chain(now.map(str::to_owned).into_iter().zip(0..)).collect() })
     }
 
-    fn keys(&self) -> [Arg; 1] {
-        [Arg::rows(self.sides.keys())]
+    fn keys(&self) -> Rows {
+        self.sides.keys().collect()
     }
 
     fn side(&self, key: &str) -> usize {
@@ -63,7 +59,7 @@ pub(super) struct ReassignedEvents {
     pub all: Vec<String>,
     /// The subset that has just moved from the first person.
     pub moved: Vec<String>,
-    /// The households created by the move, in the format that [`record_new_households`] takes.
+    /// The households created by the move, each as `"<new key> <original key>"`.
     pub new_households: Vec<String>,
 }
 
@@ -85,13 +81,14 @@ pub(super) async fn reassign(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: 
 pub(super) async fn reassign_and_announce(
     tx: &mut Tx,
     keys: &IdentityKeys,
-    [old, new]: [&str; 2],
+    old: &str,
+    new: &str,
     event_id: &str,
 ) -> Result<(), Error> {
     let [forth, back] = reassign(tx, keys, old, new).await?;
-    announce(tx, "moved", [old, new], event_id, &forth.moved).await?;
+    announce(tx, "moved", old, new, event_id, &forth.moved).await?;
     if !back.moved.is_empty() {
-        announce(tx, "moved", [new, old], event_id, &back.moved).await?;
+        announce(tx, "moved", new, old, event_id, &back.moved).await?;
     }
     Ok(())
 }
@@ -100,15 +97,16 @@ pub(super) async fn reassign_and_announce(
 pub(super) async fn announce(
     tx: &mut Tx,
     kind: &str,
-    [old, new]: [&str; 2],
+    old: &str,
+    new: &str,
     event_id: &str,
     events: &[String],
 ) -> Result<String, Error> {
     let at = decision_lock::next_timestamp(tx).await?;
     let id = format!("{kind}:{old}:{new}:{at}");
-    tx.execute(ANNOUNCE, &[id.as_str().into(), old.into(), new.into(), event_id.into(), at.into()]).await?;
-    // The empty ID marks that a list exists. Earlier hub versions wrote no list.
-    write::execute_rows(tx, LIST, events.iter().map(String::as_str).chain([""]).collect(), &[id.as_str().into()]).await?;
-    late::note_split(tx, &id, old, at).await?;
+    repository::insert_split(tx, &id, old, new, event_id, at).await?;
+    // The empty ID marks that a list exists. A split of format 1 has no list.
+    repository::log_split_events(tx, events.iter().map(String::as_str).chain([""]).collect(), &id).await?;
+    repository::note_split(tx, &id, at, old).await?;
     Ok(id)
 }

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use super::{COLUMNS, ObsoleteReason, ReviewTask, STAKE, no_review};
+use super::{ObsoleteReason, ReviewTask, no_review};
 use crate::index::{StoreIndex, decision_lock, manual::DecisionContext};
+use crate::repository::{self, Reader};
 use db::{Error, Tx};
 use errors::{Code, Fault};
 use model::{clock, event::PersonKey};
@@ -11,9 +12,6 @@ use telemetry::log::redact_numbers;
 
 /// Error code: the review task has already been decided.
 pub const DECIDED: Code = Code::new(5009);
-
-const CLOSE: &str = "UPDATE review_item SET state = 'closed', decision = $2, note = $3, closed_at = $4 WHERE id = $1";
-const POSTPONE: &str = "UPDATE review_item SET postponed_at = $2, note = $3 WHERE id = $1";
 
 /// A reviewer's answer to a review task.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,10 +56,9 @@ impl StoreIndex {
         stale: &BTreeMap<String, ObsoleteReason>,
         despite: bool,
     ) -> Result<ReviewTask, Fault> {
-        decision_lock::lock_and_increment(tx).await.map_err(|error| error.fault())?;
-        let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
-        let rows = tx.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
-        let mut item = rows.first().map(ReviewTask::of).ok_or_else(no_review)?;
+        repository::lock_and_increment(tx).await.map_err(|error| error.fault())?;
+        let stored = repository::review(Reader::Tx(tx), id).await.map_err(|error| error.fault())?;
+        let mut item = stored.map(ReviewTask::of).ok_or_else(no_review)?;
         if item.state != "open" && item.other_answer() != Some(answer) {
             let fault = Fault::new(DECIDED, format!("the review task has already been decided: {}", item.decision));
             return Err(fault.hint("`civilhub identity undo` undoes a merge and reopens its review task"));
@@ -71,8 +68,8 @@ impl StoreIndex {
         }
         match answer {
             Answer::Later => {
-                let done = tx.execute(POSTPONE, &[id.into(), clock::millis().into(), redact_numbers(reason).into()]).await;
-                return done.map(|_| item).map_err(|error| error.fault());
+                let done = repository::postpone_review(tx, id, clock::millis(), &redact_numbers(reason)).await;
+                return done.map(|()| item).map_err(|error| error.fault());
             }
             // The person is confirmed. Keep the stored number, or a later record could move this one elsewhere.
             Answer::Accept if item.is_number_cleared() => {}
@@ -83,10 +80,10 @@ impl StoreIndex {
                 item.alike = self.accept_alike(tx, &item, &key, reason, stale).await?;
             }
             Answer::Correct if item.is_claim() => {
-                Box::pin(self.assign_number(tx, &item, [&item.other_key, &item.person_key])).await?
+                Box::pin(self.assign_number(tx, &item, &item.other_key, &item.person_key)).await?
             }
             Answer::Reject if item.state != "open" => {
-                Box::pin(self.assign_number(tx, &item, [&item.person_key, &item.other_key])).await?;
+                Box::pin(self.assign_number(tx, &item, &item.person_key, &item.other_key)).await?;
             }
             Answer::Correct => self.correct(tx, &mut item, despite).await?,
             Answer::Reject if item.is_about_one() => {}
@@ -136,14 +133,10 @@ impl StoreIndex {
         reason: &str,
         stale: &BTreeMap<String, ObsoleteReason>,
     ) -> Result<Vec<ReviewTask>, Fault> {
-        let sql = format!(
-            "SELECT {COLUMNS}, CAST(0 AS BIGINT), (SELECT t.sealed FROM statement t WHERE t.said_id = review_item.said_id) \
-             FROM review_item WHERE person_key = $1 AND other_key = $1 AND closed_at = 0"
-        );
         let mut waiting = Vec::new();
-        for row in tx.read(&sql, &[key.as_str().into()]).await.map_err(|error| error.fault())? {
-            let Some(one) = Some(ReviewTask::of(&row)).filter(ReviewTask::is_renumbering) else { continue };
-            let statement = self.context.open(&one.said_id, row.str(18)).map_err(|error| error.fault())?;
+        for row in repository::open_reviews_about_one(tx, key).await.map_err(|error| error.fault())? {
+            let Some(one) = Some(ReviewTask::of(row.review)).filter(ReviewTask::is_renumbering) else { continue };
+            let statement = self.context.open(&one.said_id, &row.sealed).map_err(|error| error.fault())?;
             waiting.extend(statement.number.map(|number| (number.hash, one)));
         }
         let Some(index) = waiting.iter().position(|(_, one)| one.id == item.id) else { return Ok(Vec::new()) };
@@ -160,25 +153,20 @@ impl StoreIndex {
     /// it.
     async fn adopt(&self, tx: &mut Tx, item: &ReviewTask) -> Result<(), Error> {
         let now = decision_lock::next_timestamp(tx).await?;
-        let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
-             AND NOT EXISTS (SELECT 1 FROM said h WHERE h.reference_id = $1 AND h.said_id = $2 AND h.at <= $4 AND said_at >= $4)";
-        let args = [item.reference_id.as_str().into(), item.said_id.as_str().into(), now.into()];
         // A changed or dropped number has not been in effect since the task opened, even if the record gave it earlier.
         let since = if item.is_renumbering() || item.is_number_cleared() { 0 } else { item.opened_at };
-        if tx.execute(sql, &[args.as_slice(), &[since.into()]].concat()).await? > 0 {
-            let sql = "INSERT INTO said (reference_id, said_id, at, event_id) VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING";
-            let more = [item.event_id.as_str().into()];
-            tx.execute(sql, &[args.as_slice(), &more].concat()).await?;
-        }
-        Ok(())
+        let entry = repository::NewHistoryEntry {
+            record_id: &item.reference_id,
+            statement_id: &item.said_id,
+            event: &item.event_id,
+            at: now,
+        };
+        repository::adopt_statement(tx, &entry, since).await
     }
 }
 
 /// Closes a task with the answer. Call it after the merge, because an undo relies on the merge's timestamp.
 async fn close(tx: &mut Tx, id: &str, answer: Answer, reason: &str) -> Result<(), Fault> {
     let now = decision_lock::next_timestamp(tx).await.map_err(|error| error.fault())?;
-    tx.execute(CLOSE, &[id.into(), answer.as_str().into(), redact_numbers(reason).into(), now.into()])
-        .await
-        .map(drop)
-        .map_err(|error| error.fault())
+    repository::close_review(tx, id, answer.as_str(), &redact_numbers(reason), now).await.map_err(|error| error.fault())
 }

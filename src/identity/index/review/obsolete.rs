@@ -9,6 +9,7 @@ use crate::index::{
     number::classify,
     remark::{NUMBER_EMPTIED, OTHER_REFERENCE_NAME, TWO_NUMBERS},
 };
+use crate::repository;
 use db::Error;
 use errors::{Code, Fault};
 use model::china::resident_id::ResidentId;
@@ -17,15 +18,6 @@ use model::china::resident_id::ResidentId;
 pub const CHANGED_BACK: Code = Code::new(5028);
 /// Warning code: the record is deleted, or no longer has the value under review.
 pub const WITHDRAWN: Code = Code::new(5029);
-
-/// Selects the open tasks that an answer to task `$1` may settle. A scored task is about two persons, so it depends on its
-/// record only while that is the first person's only record.
-const WAITING: &str = "SELECT r.id, r.event_id, f.sealed, w.sealed, r.reason, r.fields, r.reference_id, f.said_id \
-     FROM review_item a CROSS JOIN review_item r CROSS JOIN statement w CROSS JOIN source_record s CROSS JOIN statement f \
-     WHERE a.id = $1 AND r.person_key IN (a.person_key, a.other_key) AND r.closed_at = 0 \
-     AND w.said_id = r.said_id AND s.reference_id = r.reference_id AND f.said_id = s.said_id \
-     AND CASE WHEN r.fields = '[]' THEN r.id = a.id OR r.reason = $2 ELSE r.id = a.id AND s.person_key = r.person_key \
-     AND NOT EXISTS (SELECT 1 FROM source_record o WHERE o.person_key = s.person_key AND o.reference_id <> s.reference_id) END";
 
 /// The reason why a review task is obsolete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -122,12 +114,15 @@ impl StoreIndex {
     /// The database failed.
     pub async fn related_open_reviews(&self, id: &str) -> Result<Vec<OpenReview>, Error> {
         let mut all = Vec::new();
-        for row in self.store.read(WAITING, &[id.into(), TWO_NUMBERS.into()]).await? {
-            let (stored, pending) = (self.context.open(row.str(7), row.str(2))?, self.context.unseal(row.str(3))?);
-            let is_renumbering = matches!(row.str(4), TWO_NUMBERS | NUMBER_EMPTIED) && row.str(5) == "[]";
+        for row in repository::related_tasks(&self.store, id, TWO_NUMBERS).await? {
+            let (stored, pending) = (
+                self.context.open(row.stored_statement_id.as_str(), row.stored_sealed.as_str())?,
+                self.context.unseal(row.pending_sealed.as_str())?,
+            );
+            let is_renumbering = matches!(row.reason.as_str(), TWO_NUMBERS | NUMBER_EMPTIED) && row.fields == "[]";
             let earlier = stored.attributes.number.as_deref().filter(|_| is_renumbering).map(normalise_number);
-            let subject = match row.str(4) {
-                _ if row.str(5) != "[]" => None,
+            let subject = match row.reason.as_str() {
+                _ if row.fields != "[]" => None,
                 OTHER_REFERENCE_NAME
                     if pending.name == stored.attributes.name && pending.birth_date != stored.attributes.birth_date =>
                 {
@@ -135,15 +130,16 @@ impl StoreIndex {
                 }
                 OTHER_REFERENCE_NAME => pending.name.map(ReviewSubject::Text),
                 NUMBER_EMPTIED => {
-                    let is_current =
-                        cleared_numbers::cleared_review_id(&self.context, row.str(6), &stored).as_deref() == Some(row.str(0));
+                    let is_current = cleared_numbers::cleared_review_id(&self.context, row.record_id.as_str(), &stored)
+                        .as_deref()
+                        == Some(row.id.as_str());
                     Some(ReviewSubject::Emptied(earlier.filter(|_| is_current)))
                 }
                 _ => pending.number.map(|new| ReviewSubject::Number { new: normalise_number(&new), earlier }),
             };
             all.push(OpenReview {
-                id: row.text(0),
-                event_id: row.text(1),
+                id: row.id,
+                event_id: row.event_id,
                 is_renumbering,
                 subject: subject.unwrap_or(ReviewSubject::Record),
             });

@@ -1,12 +1,13 @@
 //! Loads a review task with the records of both sides, for a field-by-field comparison.
 
-use super::{Answer, COLUMNS, ReviewTask, STAKE, no_review, stamp};
+use super::{Answer, ReviewTask, no_review, stamp};
 use crate::index::{
     StoreIndex,
     person::{SourceRecord, display_values},
     remark::OTHER_NAME,
     standard::RawAttributes,
 };
+use crate::repository::{self, Reader};
 use db::Error;
 use errors::Fault;
 use model::china::resident_id::ResidentId;
@@ -76,11 +77,10 @@ impl StoreIndex {
     /// # Errors
     /// The task is unknown, or the database failed.
     pub async fn review(&self, id: &str) -> Result<ReviewSides, Fault> {
-        let sql = format!("SELECT {COLUMNS}, {STAKE} FROM review_item WHERE id = $1");
-        let rows = self.store.read(&sql, &[id.into()]).await.map_err(|error| error.fault())?;
-        let item = rows.first().map(ReviewTask::of).ok_or_else(no_review)?;
+        let stored = repository::review(Reader::Store(&self.store), id).await.map_err(|error| error.fault())?;
+        let item = stored.map(ReviewTask::of).ok_or_else(no_review)?;
         // Compute the stamp before reading the records, so that the page is never older than its stamp.
-        let stamp = stamp::of(&self.store.read(stamp::SHOWN, &[id.into()]).await.map_err(|error| error.fault())?);
+        let stamp = stamp::of(&repository::shown_items(Reader::Store(&self.store), id).await.map_err(|error| error.fault())?);
         let person = self.records(&item.person_key).await.map_err(|error| error.fault())?;
         let other = match item.is_about_one() {
             true => self.pending_record(&item).await.map_err(|error| error.fault())?,
@@ -95,24 +95,22 @@ impl StoreIndex {
     }
 
     async fn is_number_assignable(&self, item: &ReviewTask) -> Result<bool, Error> {
-        let pair = match item.other_answer() {
+        let [from, to] = match item.other_answer() {
             Some(Answer::Reject) => [&item.person_key, &item.other_key],
             None if item.state != "open" || !item.is_claim() => return Ok(false),
             _ => [&item.other_key, &item.person_key],
         };
-        self.can_assign_number(item, pair).await
+        self.can_assign_number(item, from, to).await
     }
 
     /// Loads the pending statement of the record that contradicts its own person, dated to when the task opened.
     async fn pending_record(&self, item: &ReviewTask) -> Result<Vec<SourceRecord>, Error> {
-        let sql = "SELECT t.sealed, s.system, s.reference, s.evidence FROM statement t, source_record s \
-             WHERE t.said_id = $1 AND s.reference_id = $2";
-        let rows = self.store.read(sql, &[item.said_id.as_str().into(), item.reference_id.as_str().into()]).await?;
+        let rows = repository::pending_statements(&self.store, &item.said_id, &item.reference_id).await?;
         let mut records = Vec::new();
         for row in rows {
-            let attributes = self.context.unseal(&row.text(0))?;
-            let record = SourceRecord::unlinked(item.reference_id.clone(), row.text(1), row.text(2), attributes);
-            records.push(SourceRecord { evidence: row.text(3), linked_at: item.opened_at, ..record });
+            let attributes = self.context.unseal(&row.sealed)?;
+            let record = SourceRecord::unlinked(item.reference_id.clone(), row.system, row.reference, attributes);
+            records.push(SourceRecord { evidence: row.evidence, linked_at: item.opened_at, ..record });
         }
         Ok(records)
     }

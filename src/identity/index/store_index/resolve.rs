@@ -12,7 +12,6 @@ use crate::index::{
     ClearedNumber, PersonIndex, PersonQuery, Resolution,
     batch::Batch,
     batch_types::Decision,
-    decision_lock,
     household::{self, Family, FamilyRef},
     load,
     match_context::Statement,
@@ -24,6 +23,7 @@ use crate::index::{
     timings::Phase,
     write,
 };
+use crate::repository;
 use db::Error;
 
 /// Maximum attempts for a batch that hits write conflicts. Each conflict means that another process made progress.
@@ -41,7 +41,7 @@ impl StoreIndex {
         let clock = self.timings.clock();
         let mut memory = self.lock_memory_index(&|_, _| {}).await?;
         let mut tx = self.store.begin().await?;
-        let revision = decision_lock::lock(&mut tx).await?;
+        let revision = repository::lock_decisions(&mut tx).await?;
         let clock = self.timings.lap(Phase::Wait, clock);
         if prepare::forget_if_ahead(&self.context, &mut memory, revision) {
             // The next attempt rebuilds the in-memory index without holding the decision lock.
@@ -55,7 +55,7 @@ impl StoreIndex {
                 Some(StoredRecords::read_again(&mut tx, &self.context, &normalised).await?)
             }
         };
-        let mut batch = load::load(&mut tx, (&self.context, &*memory), normalised, reloaded.as_ref().unwrap_or(stored)).await?;
+        let mut batch = load::load(&mut tx, &self.context, &memory, normalised, reloaded.as_ref().unwrap_or(stored)).await?;
         let clock = self.timings.lap(Phase::Load, clock);
         let decisions: Vec<_> = normalised.iter().map(|(normalised, statement)| batch.decide(normalised, statement)).collect();
         let clock = self.timings.lap(Phase::Decide, clock);
@@ -73,7 +73,11 @@ impl StoreIndex {
             }
         }
         drop(memory);
-        Ok(normalised.iter().zip(decisions).map(|((normalised, _), decision)| resolution(&batch, normalised, decision)).collect())
+        Ok(normalised
+            .iter()
+            .zip(decisions)
+            .map(|((normalised, _), (decision, record))| resolution(&batch, normalised, decision, record))
+            .collect())
     }
 
     /// Resolves queries read-only, among the persons found by reference or ID number. Returns `None` if that would create or
@@ -87,14 +91,14 @@ impl StoreIndex {
         let stored = StoredRecords::read_again(&mut tx, &self.context, normalised).await?;
         let normalised: Vec<(&NormalisedQuery, Arc<Statement>)> =
             normalised.iter().map(|normalised| (*normalised, self.context.statement_of(normalised))).collect();
-        let mut batch = load::load(&mut tx, (&self.context, &memory), &normalised, &stored).await?;
+        let mut batch = load::load(&mut tx, &self.context, &memory, &normalised, &stored).await?;
         let decisions: Vec<_> = normalised.iter().map(|(normalised, statement)| batch.decide(normalised, statement)).collect();
         let are_known = batch.merges.is_empty() && decisions.iter().all(|(decision, _)| !batch.person(decision.person).is_new);
         // Moves are not stored either, so each query keeps the person that it was first given.
         let resolutions = normalised
             .iter()
             .zip(decisions)
-            .map(|((normalised, _), (decision, _))| resolution(&batch, normalised, (decision, None)));
+            .map(|((normalised, _), (decision, _))| resolution(&batch, normalised, decision, None));
         Ok(are_known.then(|| resolutions.collect()))
     }
 
@@ -156,7 +160,7 @@ impl PersonIndex for StoreIndex {
     }
 }
 
-fn resolution(batch: &Batch<'_>, query: &NormalisedQuery, (decision, record): (Decision, Option<&str>)) -> Resolution {
+fn resolution(batch: &Batch<'_>, query: &NormalisedQuery, decision: Decision, record: Option<&str>) -> Resolution {
     let Decision { person, evidence, created, remarks } = decision;
     // A later query of the batch may have shown that the record is somebody else's.
     let person = record.and_then(|id| batch.by_reference.get(id)).map_or(person, |known| known.person);

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::NewReviewTask;
 use crate::index::{
     Evidence,
     batch::{Batch, is_about_two, tenths},
@@ -15,14 +14,19 @@ use crate::index::{
     remark::{OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS},
     zero_numbers,
 };
-use db::{Error, Rows};
+use crate::linkage::score::{Score, Scorer};
+use crate::repository::{
+    self, NewHistoryEntry, NewNumber, NewProfile, NewReview, NewStatement, NewSurname, NumberRemark, NumberTransfer,
+    PersonStatement, RecordLink, Retirement, StatementMove, ZeroNumberClaim,
+};
+use db::Error;
 
-pub(super) fn persons(batch: &Batch<'_>, context: &MatchContext, is_new: bool) -> Result<Rows, Error> {
+pub(super) fn persons<'b>(batch: &'b Batch<'_>, context: &MatchContext, is_new: bool) -> Result<Vec<NewProfile<'b>>, Error> {
     let touched = batch.touched.iter().map(|person| batch.person(batch.root(*person)));
     golden_rows(touched.filter(|state| state.is_new == is_new), context)
 }
 
-pub(super) fn claims(batch: &Batch<'_>, context: &MatchContext) -> Rows {
+pub(super) fn claims<'b>(batch: &'b Batch<'_>, context: &MatchContext) -> Vec<ZeroNumberClaim<'b>> {
     zero_numbers::claims(batch.touched.iter().map(|person| batch.person(*person)), context)
 }
 
@@ -30,95 +34,122 @@ pub(super) fn claims(batch: &Batch<'_>, context: &MatchContext) -> Rows {
 pub(in crate::index) fn golden_rows<'s>(
     states: impl Iterator<Item = &'s PersonState>,
     context: &MatchContext,
-) -> Result<Rows, Error> {
+) -> Result<Vec<NewProfile<'s>>, Error> {
     let states: BTreeMap<_, _> = states.map(|state| (&state.key, state)).collect();
     let sealed = |state: &PersonState| golden::seal(&context.keys, &golden::golden(&context.rules, &state.candidate_values()));
-    states.into_iter().map(|(key, state)| Ok((key, sealed(state)?, state.seq))).collect()
+    states.into_iter().map(|(key, state)| Ok(NewProfile { key, sealed: sealed(state)?, seq: state.seq })).collect()
 }
 
-pub(super) fn statements(batch: &Batch<'_>, context: &MatchContext) -> Result<Rows, Error> {
+pub(super) fn statements<'b>(batch: &'b Batch<'_>, context: &MatchContext) -> Result<Vec<NewStatement<'b>>, Error> {
     let all = batch.links.iter().map(|link| &link.statement).chain(batch.pending_reviews.iter().map(|review| &review.statement));
     let distinct: BTreeMap<_, _> = all.map(|statement| (&statement.id, statement)).collect();
-    distinct.into_iter().map(|(id, statement)| Ok((id, context.seal(&statement.attributes)?))).collect()
+    distinct.into_iter().map(|(id, statement)| Ok(NewStatement { id, sealed: context.seal(&statement.attributes)? })).collect()
 }
 
 /// Returns the link rows of the known or the new records. A record that appears twice in the batch is inserted by its first
 /// link and updated to its last statement.
-pub(super) fn links(batch: &Batch<'_>, is_known: bool) -> Rows {
+pub(super) fn links<'b>(batch: &'b Batch<'_>, is_known: bool) -> Vec<RecordLink<'b>> {
     let wanted = batch.links.iter().filter(|link| link.is_known == is_known);
     let last: BTreeMap<&str, &Link<'_>> = wanted.map(|link| (link.assertion.id, link)).collect();
-    let mut rows = Rows::default();
-    for (id, Link { assertion: asked, person, evidence, statement, remarks, .. }) in last {
-        let record = (id, &asked.system, &asked.reference);
-        rows.push((record, &batch.person(*person).key, text(evidence), &asked.event, &statement.id, remarks));
-    }
-    rows
+    let rows = last.into_iter().map(|(id, Link { assertion, person, evidence, statement, remarks, .. })| RecordLink {
+        id,
+        system: assertion.system.as_str(),
+        reference: &assertion.reference,
+        person: &batch.person(*person).key,
+        evidence: text(evidence),
+        event: assertion.event.as_str(),
+        statement_id: &statement.id,
+        remarks,
+    });
+    rows.collect()
 }
 
 /// Returns the rows of the statement history. For a repeated statement the first event counts.
 ///
 /// A statement superseded within the batch is dated one millisecond earlier, because undoing an answer finds the latest one
 /// by time alone.
-pub(super) fn history_rows(batch: &Batch<'_>) -> Rows {
+pub(super) fn history_rows<'b>(batch: &'b Batch<'_>) -> Vec<NewHistoryEntry<'b>> {
     let last: BTreeMap<&str, &String> = batch.links.iter().map(|link| (link.assertion.id, &link.statement.id)).collect();
     let at = |link: &Link<'_>| batch.now - i64::from(*last[link.assertion.id] != link.statement.id);
-    let mut rows: Vec<_> =
-        batch.links.iter().map(|link| (link.assertion.id, &link.statement.id, &link.assertion.event, at(link))).collect();
-    rows.sort_by_key(|(reference, ..)| *reference);
-    rows.into_iter().collect()
+    let mut rows: Vec<_> = batch
+        .links
+        .iter()
+        .map(|link| NewHistoryEntry {
+            record_id: link.assertion.id,
+            statement_id: &link.statement.id,
+            event: link.assertion.event.as_str(),
+            at: at(link),
+        })
+        .collect();
+    rows.sort_by_key(|entry| entry.record_id);
+    rows
 }
 
 /// Returns a row of person key, statement ID and final remark for each statement whose doubt changed.
-pub(super) fn number_remark_rows(batch: &Batch<'_>) -> Rows {
+pub(super) fn number_remark_rows<'b>(batch: &'b Batch<'_>) -> Vec<NumberRemark<'b>> {
     let all =
         batch.doubt_changes.iter().map(|(person, statement, is_doubted)| ((&batch.person(*person).key, statement), *is_doubted));
     let last: BTreeMap<_, _> = all.collect();
-    last.into_iter().map(|(statement, is_doubted)| (statement, if is_doubted { OTHER_NAME } else { "" })).collect()
+    last.into_iter()
+        .map(|((person, statement_id), is_doubted)| NumberRemark {
+            records: PersonStatement { person, statement_id },
+            remark: if is_doubted { OTHER_NAME } else { "" },
+        })
+        .collect()
 }
 
-pub(super) fn names(batch: &Batch<'_>) -> Rows {
+pub(super) fn pins<'b>(batch: &'b Batch<'_>) -> Vec<PersonStatement<'b>> {
+    batch.pins.iter().map(|(person, statement_id)| PersonStatement { person: &batch.person(*person).key, statement_id }).collect()
+}
+
+pub(super) fn surnames<'b>(batch: &'b Batch<'_>) -> Vec<NewSurname<'b>> {
+    batch.surnames.new.iter().map(|(number_hash, surname)| NewSurname { number_hash, surname }).collect()
+}
+
+/// Returns the last holder of each ID number that was transferred.
+pub(super) fn transfers<'b>(batch: &'b Batch<'_>) -> Vec<NumberTransfer<'b>> {
+    let last: BTreeMap<_, _> = batch.transfers.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
+    last.into_iter().map(|(hash, to)| NumberTransfer { hash, to: to.as_str() }).collect()
+}
+
+pub(super) fn names(batch: &Batch<'_>) -> BTreeMap<i64, i64> {
     let mut counts: BTreeMap<i64, i64> = BTreeMap::new();
     for (_, hash) in batch.links.iter().filter_map(|link| link.statement.name) {
         *counts.entry(hash).or_default() += 1;
         *counts.entry(0).or_default() += 1;
     }
-    counts.into_iter().collect()
+    counts
 }
 
-pub(super) fn numbers(batch: &Batch<'_>, context: &MatchContext) -> Result<Rows, Error> {
+pub(super) fn numbers<'b>(batch: &'b Batch<'_>, context: &MatchContext) -> Result<Vec<NewNumber<'b>>, Error> {
     let mut rows = Vec::new();
     for (person, number, query) in &batch.numbers {
         let sealed = context.keys.seal(match_context::NUMBER, &number.text)?;
-        rows.push((&number.hash, &batch.person(*person).key, sealed, number.class.as_str(), &query.event));
+        let (key, class) = (&batch.person(*person).key, number.class.as_str());
+        rows.push(NewNumber { hash: &number.hash, key, sealed, class, event: query.event.as_str() });
     }
-    rows.sort_by_key(|(hash, ..)| *hash);
-    Ok(rows.into_iter().collect())
+    rows.sort_by_key(|number| number.hash);
+    Ok(rows)
 }
 
 /// Returns the rows of the stored statements that move to another person.
-pub(super) fn moved(batch: &Batch<'_>) -> Vec<Value> {
+pub(super) fn moved<'b>(batch: &'b Batch<'_>) -> Vec<StatementMove<'b>> {
     let rows = batch.moves_of_stored_persons().map(|moved| {
-        let (old, new) = (&batch.person(moved.from).key, &batch.person(moved.to).key);
-        json!({"old": old, "new": new, "i": moved.statement.id})
+        let (from, to) = (&batch.person(moved.from).key, &batch.person(moved.to).key);
+        StatementMove { statement_id: &moved.statement.id, from, to }
     });
     rows.collect()
 }
 
 /// Returns the rows of the stored persons that were merged. A person created and merged within this batch was never visible
 /// and needs none.
-pub(super) fn retired(batch: &Batch<'_>, at: i64) -> Vec<Value> {
+pub(super) fn retired<'b>(batch: &'b Batch<'_>, at: i64) -> Vec<Retirement<'b>> {
     let seen = batch.merges.iter().filter(|(retired, _)| !batch.states[*retired as usize].is_new);
     let rows = seen.map(|(retired, query)| {
         let (old, new) = (&batch.states[*retired as usize], batch.person(*retired));
-        retired_row(old.key.as_str(), new.key.as_str(), "evidence", query.event.as_str(), at)
+        Retirement { old: old.key.as_str(), new: new.key.as_str(), reason: "evidence", event: query.event.as_str(), at }
     });
     rows.collect()
-}
-
-/// Builds a row for [`retire`](super::retire). The change ID includes the time, because a key can be revived by a split and
-/// retired again.
-pub(in crate::index) fn retired_row(old: &str, new: &str, reason: &str, event: &str, at: i64) -> Value {
-    json!({"old": old, "new": new, "why": reason, "e": event, "at": at.to_string(), "id": format!("merged:{old}:{at}")})
 }
 
 /// Derives a review task ID from `parts`, usually the reason, two person keys and an ID number hash.
@@ -128,7 +159,7 @@ pub(in crate::index) fn review_id(context: &MatchContext, parts: &[&str]) -> Str
 
 /// Builds the row of a review task. Its ID is derived from the question, so the same question is asked only once, whatever
 /// the answer was.
-pub(super) fn review_row(batch: &Batch<'_>, review: &PendingReview<'_>, context: &MatchContext) -> Value {
+pub(super) fn review_row(batch: &Batch<'_>, review: &PendingReview<'_>, context: &MatchContext) -> NewReview {
     let (person, other) = (&batch.person(review.person).key, &batch.person(review.other).key);
     let hash = review.statement.number.as_ref().map_or("", |number| &number.hash);
     let parts = match review.is_second_thought {
@@ -138,8 +169,8 @@ pub(super) fn review_row(batch: &Batch<'_>, review: &PendingReview<'_>, context:
         false if review.reason == OTHER_REFERENCE_NAME && person != other => {
             [review.reason, &review.assertion.reference_id, "", ""]
         }
-        // One task per record, because each may belong to a different person. `Batch::renumbering` finds the answer by this
-        // ID.
+        // One task per record, because each may belong to a different person. `Batch::renumbering_review_id` finds the
+        // answer by this ID.
         false if review.reason == TWO_NUMBERS && review.score.is_none() => {
             [review.reason, review.assertion.id, other.as_str(), hash]
         }
@@ -157,7 +188,50 @@ pub(super) fn review_row(batch: &Batch<'_>, review: &PendingReview<'_>, context:
     NewReviewTask { id: &id, reason: review.reason, persons, evidence, scored, system, event, record, statement }.row(context)
 }
 
-pub(super) fn text(evidence: &Evidence) -> String {
+fn text(evidence: &Evidence) -> String {
     // Serialising an enum of numbers and strings cannot fail.
     serde_json::to_string(evidence).unwrap_or_default()
+}
+
+/// A review task to open.
+pub(in crate::index) struct NewReviewTask<'a> {
+    pub id: &'a str,
+    pub reason: &'a str,
+    /// Keys of the two persons under review. They may be equal.
+    pub persons: [&'a str; 2],
+    pub evidence: Evidence,
+    /// The scorer and the score, if the two were compared.
+    pub scored: Option<(&'a Scorer, &'a Score)>,
+    /// The source system of the record that raises the task. The next fields are its event ID, record ID and statement ID.
+    pub system: &'a str,
+    pub event: &'a str,
+    pub record: &'a str,
+    pub statement: &'a str,
+}
+
+impl NewReviewTask<'_> {
+    pub fn row(&self, context: &MatchContext) -> repository::NewReview {
+        let (bits, fields) =
+            self.scored.map_or_else(|| (0, json!([])), |(scorer, score)| (tenths(score.bits), explained(scorer, score)));
+        repository::NewReview {
+            id: self.id.to_owned(),
+            reason: self.reason.to_owned(),
+            person_key: self.persons[0].to_owned(),
+            other_key: self.persons[1].to_owned(),
+            system: self.system.to_owned(),
+            event_id: self.event.to_owned(),
+            evidence: text(&self.evidence),
+            tenths: bits,
+            fields: fields.to_string(),
+            model: context.weights.version.clone(),
+            record_id: self.record.to_owned(),
+            statement_id: self.statement.to_owned(),
+        }
+    }
+}
+
+/// Returns each compared field with its level and its weight in tenths of a bit, as JSON for a review task.
+fn explained(scorer: &Scorer, score: &Score) -> Value {
+    let fields = scorer.explain(score).into_iter();
+    fields.map(|(field, level, bits)| json!({"field": field, "level": level, "tenths": tenths(bits)})).collect()
 }

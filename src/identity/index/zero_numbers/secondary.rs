@@ -3,20 +3,13 @@
 
 use std::collections::BTreeSet;
 
-use super::CLAIMANTS;
 use crate::index::{
     IdentityKeys, match_context,
     number::{is_borrowed_number, with_genuine_zeros},
     standard::RawAttributes,
 };
-use db::{Arg, Error, Store};
-
-/// Selects the statements of the holders of the given numbers. Input rows: number hash and the number's index in the request.
-const SELECT_STATEMENTS: &str = "SELECT CAST(value ->> 1 AS BIGINT), said.sealed FROM {rows} \
-     CROSS JOIN person_identifier a CROSS JOIN source_record s CROSS JOIN statement said \
-     WHERE a.number_hash = value ->> 0 AND a.active = 1 AND s.person_key = a.person_key AND said.said_id = s.said_id";
-const HELD: &str =
-    "SELECT i.number_hash FROM {rows} CROSS JOIN person_identifier i WHERE i.number_hash = value ->> 0 AND i.active = 1";
+use crate::repository;
+use db::{Error, Store};
 
 /// Returns the secondary numbers of the holders of `held`, each with the index of the held number. One of the holder's records
 /// must give it, and it must not resolve to anyone else.
@@ -28,20 +21,28 @@ pub async fn secondary_numbers(store: &Store, keys: &IdentityKeys, held: &[&str]
     if held.is_empty() {
         return Ok(found);
     }
-    let hashed = Arg::rows(held.iter().map(|number| keys.number_hash(number)).zip(0_i64..));
-    for row in store.read(SELECT_STATEMENTS, &[hashed]).await? {
-        let index = usize::try_from(row.int(0)).unwrap_or_default();
-        found.extend(secondary_number(&match_context::unseal(keys, row.str(1))?, held[index]).map(|number| (index, number)));
+    let hashes: Vec<String> = held.iter().map(|number| keys.number_hash(number)).collect();
+    for row in repository::holder_statements(store, &hashes).await? {
+        let index = usize::try_from(row.index).unwrap_or_default();
+        found.extend(secondary_number(&match_context::unseal(keys, &row.sealed)?, held[index]).map(|number| (index, number)));
     }
-    for sql in [CLAIMANTS, HELD] {
-        if found.is_empty() {
-            break;
-        }
-        let hashes: BTreeSet<String> = found.iter().map(|(_, number)| keys.number_hash(number)).collect();
-        let taken: BTreeSet<String> = store.read(sql, &[Arg::rows(hashes)]).await?.iter().map(|row| row.text(0)).collect();
+    if !found.is_empty() {
+        let claimants = repository::zero_number_claimants(store, hashes_of(&found, keys)).await?;
+        found.retain(|(_, number)| {
+            let hash = keys.number_hash(number);
+            claimants.iter().all(|claimant| claimant.hash != hash)
+        });
+    }
+    if !found.is_empty() {
+        let taken = repository::held_hashes(store, hashes_of(&found, keys)).await?;
         found.retain(|(_, number)| !taken.contains(&keys.number_hash(number)));
     }
     Ok(found)
+}
+
+/// Returns the distinct hashes of the numbers that were found.
+fn hashes_of(found: &BTreeSet<(usize, String)>, keys: &IdentityKeys) -> db::Rows {
+    found.iter().map(|(_, number)| keys.number_hash(number)).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
 /// Returns a statement's secondary number. A truncated form of the held number does not count, because it may be a twin's too.

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::{Level, text::edits};
 use crate::{
-    index::number::Class,
+    linkage::value::class::Class,
     linkage::value::number::{HIDDEN, Number},
 };
 

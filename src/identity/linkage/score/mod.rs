@@ -11,7 +11,7 @@ use super::{
     value::{Kind, Value},
     veto::{LOOK_ALIKE, ONE_CHARACTER},
 };
-use crate::index::number::Class;
+use crate::linkage::value::class::Class;
 
 mod field;
 mod number_trust;

@@ -2,7 +2,7 @@
 
 use super::Scorer;
 use crate::{
-    index::number::Class,
+    linkage::value::class::Class,
     linkage::{
         compare::Level,
         profile::HasFields,

@@ -12,7 +12,7 @@ use super::super::{
     value::{Kind, Name, Value},
     veto::ONE_CHARACTER,
 };
-use crate::index::number::Class;
+use crate::linkage::value::class::Class;
 
 /// Minimum number of persons whose names show a confusion. It rises by one per `BY_CHANCE` typos of any kind, because
 /// frequent characters coincide by chance.

@@ -4,6 +4,7 @@ pub mod address;
 pub mod age;
 mod char_filter;
 mod characters;
+pub mod class;
 pub mod date;
 mod divisions;
 mod document;
@@ -112,7 +113,7 @@ pub enum Value {
 }
 
 impl Value {
-    /// Returns whether this is an ID number that counts as [evidence](crate::index::number::Class::is_evidence) of
+    /// Returns whether this is an ID number that counts as [evidence](crate::linkage::value::class::Class::is_evidence) of
     /// identity.
     pub fn is_good_number(&self) -> bool {
         matches!(self, Self::Number(number) if number.class.is_evidence())

@@ -10,7 +10,7 @@ mod read;
 use time::{Date, Month};
 
 use super::{PartialDate, hash, join};
-use crate::index::number::Class;
+use crate::linkage::value::class::Class;
 
 /// Maximum length of an ID number with a typo.
 const LONGEST: usize = 20;

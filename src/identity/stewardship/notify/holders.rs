@@ -2,22 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::{index::store_index::IdentityEvent, stewardship::SYSTEM};
-use db::{Arg, Error, Store};
+use crate::repository;
+use crate::{repository::IdentityEvent, stewardship::SYSTEM};
+use db::{Error, Store};
 use ledger::{Kind, line};
 use model::event::{DeliveryId, EventId, SubscriptionId, delivered_id};
-
-/// Selects the events filed under the given keys or under keys that redirect to them, with the records that currently tie
-/// each event to that person.
-const EVENTS: &str = "WITH names AS (SELECT value ->> 0 AS p, value ->> 0 AS k FROM {rows} \
-        UNION SELECT r.new_key, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) \
-     SELECT e.event_id, n.p, e.records FROM names n CROSS JOIN person_event e WHERE e.person_key = n.k";
-/// Selects the events that each split moved. For a split made by an earlier hub version, selects the events that changed the
-/// moved records. Selects nothing for a split that is published again under the ID of its note.
-const LISTED: &str = "SELECT m.change, m.id, value ->> 2 FROM {rows} CROSS JOIN identity_moved m WHERE m.change = value ->> 0 AND m.kind = 'event' \
-     UNION SELECT value ->> 0, h.event_id, value ->> 2 FROM {rows} CROSS JOIN source_record s CROSS JOIN said h WHERE s.person_key = value ->> 1 \
-     AND h.reference_id = s.reference_id AND NOT EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = value ->> 0) \
-     AND EXISTS (SELECT 1 FROM identity_event e WHERE e.id = value ->> 0)";
 
 /// The events that one receiver was sent under a person key, with the agreement and purpose.
 #[derive(Default, Clone)]
@@ -44,24 +33,21 @@ pub(super) fn old_key(event: &IdentityEvent) -> &str {
 impl KeyHolders {
     pub(super) async fn of(store: &Store, outbox: &[IdentityEvent]) -> Result<Self, Error> {
         let keys: BTreeSet<&str> = outbox.iter().flat_map(|event| [old_key(event), event.other_key.as_str()]).collect();
-        let rows = store.read(EVENTS, &[Arg::rows(keys)]).await?;
+        let rows = repository::sent_events(store, keys.into_iter().collect()).await?;
         let mut holders = Self { by_key: BTreeMap::new(), events: BTreeMap::new() };
-        for row in rows.iter().filter(|row| !row.str(2).is_empty()) {
-            holders.events.entry(row.text(1)).or_default().insert(row.text(0));
+        for row in rows.iter().filter(|row| !row.marks.is_empty()) {
+            holders.events.entry(row.person_key.clone()).or_default().insert(row.event_id.clone());
         }
-        let splits = outbox
-            .iter()
-            .filter(|event| event.kind == "person.split")
-            .map(|split| (&split.id, &split.other_key, &split.person_key));
-        let mut named: Vec<(String, String)> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
-        for row in store.read(LISTED, &[Arg::rows(splits)]).await?.iter().filter(|row| !row.str(1).is_empty()) {
+        let splits: Vec<&IdentityEvent> = outbox.iter().filter(|event| event.kind == "person.split").collect();
+        let mut named: Vec<(String, String)> = rows.iter().map(|row| (row.event_id.clone(), row.person_key.clone())).collect();
+        for row in repository::split_events(store, &splits).await?.iter().filter(|row| !row.event_id.is_empty()) {
             // By now the event may be filed under a key that redirects to neither person.
-            named.push((row.text(1), row.text(2)));
-            holders.events.entry(row.text(0)).or_default().insert(row.text(1));
+            named.push((row.event_id.clone(), row.kept_key.clone()));
+            holders.events.entry(row.split_id.clone()).or_default().insert(row.event_id.clone());
         }
         let ledger_rows = line::with_person_keys(store, named).await?;
-        let ends = store.read("SELECT chain, seq FROM stored_ids_until", &[]).await?;
-        let stored_ids_until: BTreeMap<&str, i64> = ends.iter().map(|row| (row.str(0), row.int(1))).collect();
+        let ends = repository::stored_ids_ends(store).await?;
+        let stored_ids_until: BTreeMap<&str, i64> = ends.iter().map(|row| (row.chain.as_str(), row.seq)).collect();
         for (key, line) in ledger_rows.into_iter().filter(|(_, line)| line.is(Kind::Received)) {
             let body = line.body_json();
             let occurrence = body["occurrence"].as_str().unwrap_or_default().into();

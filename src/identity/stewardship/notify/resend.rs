@@ -12,17 +12,11 @@ use super::{
     holders::{KeyHolders, old_key},
     key_change_event, message,
 };
-use crate::index::store_index::IdentityEvent;
+use crate::repository::{self, IdentityEvent, RevisedEvent};
 use bus::Message;
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 use ledger::line;
 use model::event::SubscriptionId;
-
-/// Selects all changes that involve one of the given keys.
-const SELECT_CHANGES: &str = "SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
-     WHERE person_key IN (SELECT value ->> 0 FROM {rows}) \
-     UNION SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
-     WHERE other_key IN (SELECT value ->> 0 FROM {rows})";
 
 /// Returns the messages to `subscriptions`, by delivery ID, for the changes that were published as `events` and still hold.
 ///
@@ -39,11 +33,10 @@ pub async fn lost_notifications(
     for row in line::received(store, events).await? {
         keys.extend(row.body_json()["persons"].as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned));
     }
-    let rows = store.read(SELECT_CHANGES, &[Arg::rows(keys)]).await?;
-    let all: Vec<(IdentityEvent, i64)> = rows.iter().map(|row| (IdentityEvent::of(row), row.int(6))).collect();
+    let all = repository::events_of_keys(store, keys.into_iter().collect()).await?;
     let is_lost = |change: &IdentityEvent| events.contains(key_change_event(change, Value::Null).id.as_str());
     let mut due = Vec::new();
-    for (change, revision) in &all {
+    for RevisedEvent { event: change, revision } in &all {
         if is_lost(change) && !is_superseded(change, *revision, &all) {
             due.push(change.clone());
         }
@@ -60,10 +53,10 @@ pub async fn lost_notifications(
 
 /// Returns whether one of the change's keys was retired or split since. Changes with the same time supersede each other.
 ///
-/// A later time or a later revision is enough, because a clock may be behind and the released version writes no revision.
-fn is_superseded(change: &IdentityEvent, revision: i64, all: &[(IdentityEvent, i64)]) -> bool {
+/// A later time or a later revision is enough, because a clock may be behind and a change of format 1 has no revision.
+fn is_superseded(change: &IdentityEvent, revision: i64, all: &[RevisedEvent]) -> bool {
     let keys = [change.person_key.as_str(), change.other_key.as_str()];
-    all.iter().any(|(other, other_revision)| {
+    all.iter().any(|RevisedEvent { event: other, revision: other_revision }| {
         (other.at >= change.at || *other_revision > revision) && other.id != change.id && keys.contains(&old_key(other))
     })
 }

@@ -31,7 +31,7 @@ const NO_CROSS_JOIN: &[Case] = &[
     ["services/supervision/engine.rs", "object_id, state FROM alert", "alert", "state=open", ""],
     ["services/supervision/gather.rs", "f.due > 0", "fact fact_link", "due=1", "99"],
     ["delivery/redelivery/missed.rs", "FROM dead", "dead", "stage=deliver", ""],
-    ["identity/index/shared.rs", "closed_at = 0", "review_item", "closed_at=0", ""],
+    ["identity/repository/reviews.rs", "r.closed_at = 0, FALSE", "review_item", "closed_at=0", ""],
     ["routing/dead_letters/repository.rs", "SET state = 'replayed'", "dead", "state=underway", "x 0 through"],
     ["routing/versions/repository/facts.rs", "SET state = 'gone', changed_at", "alert", "state=open", "0"],
     ["routing/versions/repository/facts.rs", "reason = '', changed_at", "alert", "state=closed", "0"],
@@ -42,10 +42,10 @@ const NO_CROSS_JOIN: &[Case] = &[
 /// Statements that must not scan all rows in the state for each batch.
 const NO_STATE_SCAN: &[Case] = &[
     ["services/community/publish.rs", "UPDATE service_telling SET state = value", "service_telling", "state=due", ""],
-    ["identity/stewardship/notify.rs", "SET published = 1", "identity_event", "published=0", ""],
-    ["identity/index/write.rs", "INSERT INTO identity_moved", "review_item", "state=open", ""],
-    ["identity/index/write.rs", "review_item SET person_key", "review_item", "state=open", ""],
-    ["identity/index/write.rs", "review_item SET other_key", "review_item", "state=open", ""],
+    ["identity/repository/changes.rs", "SET published = 1", "identity_event", "published=0", ""],
+    ["identity/repository/changes.rs", "'record', s.reference_id", "review_item", "state=open", ""],
+    ["identity/repository/reviews.rs", "review_item SET person_key = value", "review_item", "state=open", ""],
+    ["identity/repository/reviews.rs", "review_item SET other_key = value", "review_item", "state=open", ""],
 ];
 
 /// Lookups of one row or file, without a batch, and the index that each must use.

@@ -2,7 +2,7 @@
 
 use super::{BORROWED, Number};
 use crate::{
-    index::number::Class,
+    linkage::value::class::Class,
     linkage::value::{PartialDate, half_width, kin},
 };
 

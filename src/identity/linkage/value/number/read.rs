@@ -2,7 +2,7 @@
 
 use super::{HIDDEN, LONGEST, Number, date};
 use crate::{
-    index::number::Class,
+    linkage::value::class::Class,
     linkage::value::{document, half_width},
 };
 

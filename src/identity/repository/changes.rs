@@ -1,0 +1,549 @@
+//! Merges and splits: their history and outbox, the log of what each one moved, the notes about late records, and the reads
+//! that follow events through them.
+
+use serde_json::{Value, json};
+
+use super::access::{FromRow, Reader, Retirement, all, execute_merges, execute_rows, first};
+use db::{Arg, Error, Row, Rows, Store, Tx};
+use model::event::PersonKey;
+
+const COLUMNS: &str = "e.id, e.kind, e.person_key, e.other_key, e.event_id, e.at, e.undone, e.undoes";
+/// Subquery for the IDs of the changes that involve one of the given keys.
+const ABOUT: &str = "(SELECT i.id FROM identity_event i WHERE i.person_key IN (SELECT value ->> 0 FROM {rows}) \
+         UNION SELECT i.id FROM identity_event i WHERE i.other_key IN (SELECT value ->> 0 FROM {rows}))";
+/// Condition for manual changes that are in effect. An undo and the change that it undid cancel out.
+const BY_HAND: &str = "e.undone = '' AND e.undoes = '' AND (e.id LIKE 'split:%' OR e.kind = 'person.merged' \
+         AND EXISTS (SELECT 1 FROM person_redirect r WHERE r.old_key = e.other_key AND r.reason = 'hand'))";
+
+result_rows! {
+    /// A manual or automatic merge or split.
+    #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+    pub struct Change {
+        id: String,
+        /// `person.merged` or `person.split`.
+        kind: String,
+        /// The person who kept their key.
+        person_key: PersonKey,
+        /// The key that was retired by the merge, or split off.
+        other_key: PersonKey,
+        /// ID of the manual decision, or of the event that triggered the change.
+        event_id: String,
+        at: i64,
+        /// ID of the change that undid this one. Empty while this one is in effect.
+        undone: String,
+        /// ID of the change that this one undid.
+        undoes: String,
+    }
+
+    /// A merge or split from the outbox. Every receiver that holds an affected key must be notified of it.
+    #[derive(Debug, Clone, PartialEq, Eq)]
+    pub struct IdentityEvent {
+        id: String,
+        kind: String,
+        person_key: PersonKey,
+        other_key: PersonKey,
+        /// ID of the triggering event or the manual decision.
+        event_id: String,
+        at: i64,
+    }
+
+    /// A merge or split with its decision counter.
+    pub(crate) struct RevisedEvent {
+        event: IdentityEvent,
+        /// 0 for a change of format 1.
+        revision: i64,
+    }
+
+    /// A merge or split with the size of its log.
+    pub(crate) struct LoggedChange {
+        change: Change,
+        /// 0 for a change of format 1.
+        revision: i64,
+        log_entries: i64,
+    }
+
+    /// The ID, time and decision counter of a merge.
+    #[derive(Default)]
+    pub(crate) struct Merge {
+        id: String,
+        at: i64,
+        /// 0 for a merge of format 1.
+        revision: i64,
+    }
+
+    /// An ID number that a merge moved.
+    pub(crate) struct MergedNumber {
+        hash: String,
+        /// 1 if a reviewer assigned the number.
+        awarded: i64,
+    }
+
+    /// An ID number that came with a retired key.
+    pub(crate) struct RetiredKeyNumber {
+        key: String,
+        number: MergedNumber,
+    }
+
+    /// A source record that came with a retired key.
+    pub(crate) struct RetiredKeyRecord {
+        key: String,
+        record_id: String,
+    }
+
+    /// A change to publish again, under the ID of its note.
+    pub(crate) struct Republication {
+        event: IdentityEvent,
+        /// ID of the original change.
+        change: String,
+    }
+
+    /// A note that a person's events must be reassigned.
+    pub(crate) struct LateNote {
+        person_key: String,
+        /// ID of the event or decision that caused the change.
+        event_id: String,
+    }
+
+    /// A merge that may have happened between two attempts to route an event.
+    pub(crate) struct InterveningMerge {
+        retired_key: String,
+        event_id: String,
+        revision: i64,
+        /// ID of the event or decision that caused the merge.
+        cause: String,
+    }
+
+    /// An event that is filed under a person.
+    pub(crate) struct FiledEvent {
+        person_key: String,
+        event_id: String,
+        /// The space-separated record marks.
+        marks: String,
+    }
+
+    /// An event that was sent under one of a person's keys.
+    pub(crate) struct SentEvent {
+        event_id: String,
+        person_key: String,
+        /// The record marks. Empty if the event has moved to another person.
+        marks: String,
+    }
+
+    /// An event that a split moved.
+    pub(crate) struct SplitEvent {
+        split_id: String,
+        /// Empty in the entry that only marks the list as present.
+        event_id: String,
+        kept_key: String,
+    }
+
+    /// A person key in an event.
+    pub(crate) struct KeyInEvent {
+        key: String,
+        event_id: String,
+    }
+
+    /// What has become of a person key in an event.
+    pub(crate) struct KeyStatus {
+        key: String,
+        event_id: String,
+        current_key: String,
+        filing: Filing,
+    }
+
+    /// The last row of a ledger chain whose deliveries carried the stored event ID.
+    pub(crate) struct StoredIdsEnd {
+        chain: String,
+        seq: i64,
+    }
+}
+
+input_rows! {
+    /// A person key in an event, to look up.
+    #[derive(PartialEq, Eq, Hash)]
+    pub(crate) struct EventKey<'a> {
+        key: &'a str,
+        event: &'a str,
+    }
+
+    /// A person key in an event, with the key that would replace it.
+    pub(crate) struct KeyReplacement<'a> {
+        mention: EventKey<'a>,
+        current_key: &'a str,
+    }
+
+    /// A mention in a redelivered event.
+    pub(crate) struct RetriedRecord<'a> {
+        person: &'a str,
+        event: &'a str,
+        /// A prefix of the source record's ID.
+        mark: &'a str,
+        /// Merges before this time are ignored.
+        since: i64,
+    }
+
+    /// An entry of a merge's log.
+    pub(crate) struct MergeLogEntry<'a> {
+        change: &'a str,
+        /// `record`, `number`, `person` or `other`.
+        kind: &'a str,
+        id: &'a str,
+    }
+}
+
+/// Whether an event is filed under a person key.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Filing {
+    Filed,
+    /// The event was sent under the key, and has moved to another person since.
+    Moved,
+    Never,
+}
+
+impl FromRow for Filing {
+    fn read(row: &Row, column: &mut usize) -> Self {
+        match String::read(row, column).as_str() {
+            "there" => Self::Filed,
+            "left" => Self::Moved,
+            _ => Self::Never,
+        }
+    }
+}
+
+fn json_keys(keys: &[String]) -> Arg {
+    Arg::from(&keys.iter().map(|key| json!([key])).collect::<Value>())
+}
+
+/// Returns a merge or split by ID.
+pub(crate) async fn change(reader: Reader<'_>, id: &str) -> Result<Option<Change>, Error> {
+    let sql = format!("SELECT {COLUMNS} FROM identity_event e WHERE e.id = $1");
+    reader.read(&sql, &[id.into()]).await.map(first)
+}
+
+/// Returns the changes that involve one of the given keys, newest first.
+pub(crate) async fn changes_of_keys(store: &Store, keys: &[String]) -> Result<Vec<Change>, Error> {
+    let sql = format!("SELECT {COLUMNS} FROM identity_event e WHERE e.id IN {ABOUT} ORDER BY e.at DESC, e.id");
+    store.read(&sql, &[json_keys(keys)]).await.map(all)
+}
+
+/// Returns the manual changes of the given keys that were made after `at` and are still in effect, newest first.
+pub(crate) async fn manual_changes_after(tx: &mut Tx, keys: &[String], at: i64) -> Result<Vec<Change>, Error> {
+    let sql = format!(
+        "SELECT {COLUMNS} FROM identity_event e WHERE e.id IN {ABOUT} AND e.at > $2 AND {BY_HAND} ORDER BY e.at DESC, e.id"
+    );
+    tx.read(&sql, &[json_keys(keys), at.into()]).await.map(all)
+}
+
+/// Selects all changes that involve one of the given keys.
+pub(crate) async fn events_of_keys(store: &Store, keys: Rows) -> Result<Vec<RevisedEvent>, Error> {
+    let sql = "SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
+         WHERE person_key IN (SELECT value ->> 0 FROM {rows}) \
+         UNION SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
+         WHERE other_key IN (SELECT value ->> 0 FROM {rows})";
+    store.read(sql, &[keys.into()]).await.map(all)
+}
+
+/// Selects the other person of every merge and split of the given keys.
+pub(crate) async fn related_keys(store: &Store, keys: &[String]) -> Result<Vec<String>, Error> {
+    let sql = "SELECT i.other_key FROM identity_event i WHERE i.person_key IN (SELECT value ->> 0 FROM {rows}) \
+         UNION SELECT i.person_key FROM identity_event i WHERE i.other_key IN (SELECT value ->> 0 FROM {rows})";
+    store.read(sql, &[Arg::rows(keys)]).await.map(all)
+}
+
+/// Returns the last merge that retired a key, or an empty default if there is none.
+pub(crate) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<Merge, Error> {
+    let sql = "SELECT id, at, turn FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) \
+         ORDER BY at DESC LIMIT 1";
+    Ok(first(tx.read(sql, &[retired.into()]).await?).unwrap_or_default())
+}
+
+/// Returns the time of the latest unpublished and of the latest published change, each before its bound. 0 if there is none.
+pub(crate) async fn latest_change_times(tx: &mut Tx, unpublished_before: i64, published_before: i64) -> Result<Vec<i64>, Error> {
+    let sql = "SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 0 AND at < $1 \
+         UNION ALL SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 1 AND at < $2";
+    tx.read(sql, &[unpublished_before.into(), published_before.into()]).await.map(all)
+}
+
+/// Adds merges to the outbox.
+pub(crate) async fn insert_merges(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
+         SELECT value ->> 'id', 'person.merged', value ->> 'new', value ->> 'old', value ->> 'e', CAST(value ->> 'at' AS BIGINT), 0, \
+         (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows}";
+    execute_merges(tx, sql, merges).await
+}
+
+/// Adds a split to the outbox.
+pub(crate) async fn insert_split(tx: &mut Tx, id: &str, kept: &str, new: &str, event_id: &str, at: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
+         VALUES ($1, 'person.split', $2, $3, $4, $5, 0, (SELECT turn FROM identity_turn WHERE name = 'index'))";
+    tx.execute(sql, &[id.into(), kept.into(), new.into(), event_id.into(), at.into()]).await.map(drop)
+}
+
+/// Records that the change `id` was undone by the change `undo`.
+pub(crate) async fn set_undone(tx: &mut Tx, id: &str, undo: &str) -> Result<(), Error> {
+    let sql = "UPDATE identity_event SET undone = $2 WHERE id = $1";
+    tx.execute(sql, &[id.into(), undo.into()]).await.map(drop)
+}
+
+/// Records that the change `id` undid the change `undone`.
+pub(crate) async fn set_undoes(tx: &mut Tx, id: &str, undone: &str) -> Result<(), Error> {
+    let sql = "UPDATE identity_event SET undoes = $2 WHERE id = $1";
+    tx.execute(sql, &[id.into(), undone.into()]).await.map(drop)
+}
+
+/// Logs the records, ID numbers and review task sides that merges are about to move, so that they can be undone.
+pub(crate) async fn log_merges(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_moved (change, kind, id) \
+         SELECT value ->> 'id', 'record', s.reference_id FROM {rows} CROSS JOIN source_record s WHERE s.person_key = value ->> 'old' \
+         UNION ALL SELECT value ->> 'id', 'number', i.number_hash FROM {rows} CROSS JOIN person_identifier i \
+         WHERE i.person_key = value ->> 'old' AND COALESCE(i.active = 1, FALSE) \
+         UNION ALL SELECT value ->> 'id', 'person', r.id FROM {rows} CROSS JOIN review_item r \
+         WHERE r.person_key = value ->> 'old' AND COALESCE(r.state = 'open', FALSE) \
+         UNION ALL SELECT value ->> 'id', 'other', r.id FROM {rows} CROSS JOIN review_item r \
+         WHERE r.other_key = value ->> 'old' AND COALESCE(r.state = 'open', FALSE)";
+    execute_merges(tx, sql, merges).await
+}
+
+/// Adds entries to the logs of earlier merges.
+pub(crate) async fn insert_merge_log(tx: &mut Tx, entries: &[MergeLogEntry<'_>]) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_moved (change, kind, id) SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows}";
+    execute_rows(tx, sql, entries.iter().collect(), &[]).await
+}
+
+/// Logs the IDs of the events that a split moves.
+pub(crate) async fn log_split_events(tx: &mut Tx, events: Rows, split: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'event', value ->> 0 FROM {rows}";
+    execute_rows(tx, sql, events, &[split.into()]).await
+}
+
+/// Logs the households that a split created, each as `"<new key> <original key>"`, so that an undo can merge them back.
+pub(crate) async fn log_split_households(tx: &mut Tx, created: &[String], split: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'household', value ->> 0 FROM {rows}";
+    execute_rows(tx, sql, created.iter().collect(), &[split.into()]).await
+}
+
+/// Returns the entries of [`log_split_households`].
+pub(crate) async fn split_households(tx: &mut Tx, split: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'household'";
+    tx.read(sql, &[split.into()]).await.map(all)
+}
+
+/// Returns the IDs of the records that a merge moved.
+pub(crate) async fn merged_records(tx: &mut Tx, merge: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'record'";
+    tx.read(sql, &[merge.into()]).await.map(all)
+}
+
+/// Selects the records moved by the first merge of two keys at or after a given time.
+pub(crate) async fn joined_records(
+    store: &Store,
+    kept: &PersonKey,
+    retired: &PersonKey,
+    since: i64,
+) -> Result<Vec<String>, Error> {
+    let sql = "SELECT m.id FROM identity_moved m WHERE m.kind = 'record' AND m.change = (SELECT e.id FROM identity_event e \
+         WHERE e.other_key = $2 AND COALESCE(e.person_key = $1 AND e.kind = 'person.merged' AND e.at >= $3, FALSE) ORDER BY e.at LIMIT 1)";
+    store.read(sql, &[kept.as_str().into(), retired.as_str().into(), since.into()]).await.map(all)
+}
+
+/// Selects the records that each retired key had at its last merge.
+pub(crate) async fn records_by_retired_key(tx: &mut Tx, key: &PersonKey) -> Result<Vec<RetiredKeyRecord>, Error> {
+    let sql = "SELECT r.old_key, m.id FROM person_redirect r CROSS JOIN identity_moved m WHERE r.new_key = $1 \
+         AND m.change = (SELECT e.id FROM identity_event e WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) \
+         ORDER BY e.at DESC LIMIT 1) AND m.kind = 'record'";
+    tx.read(sql, &[key.as_str().into()]).await.map(all)
+}
+
+/// Returns the ID numbers that a merge moved and that `holder` still holds.
+pub(crate) async fn merged_numbers(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<Vec<MergedNumber>, Error> {
+    let sql = "SELECT i.number_hash, i.awarded FROM identity_moved m CROSS JOIN person_identifier i \
+         WHERE m.change = $1 AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $2";
+    tx.read(sql, &[merge.into(), holder.as_str().into()]).await.map(all)
+}
+
+/// Selects the numbers moved by the last merge of each key that redirects to a person, latest first.
+pub(crate) async fn numbers_by_retired_key(tx: &mut Tx, holder: &PersonKey) -> Result<Vec<RetiredKeyNumber>, Error> {
+    let sql = "SELECT r.old_key, i.number_hash, i.awarded FROM person_redirect r CROSS JOIN identity_moved m \
+         CROSS JOIN person_identifier i WHERE r.new_key = $1 AND m.change = (SELECT e.id FROM identity_event e \
+         WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) ORDER BY e.at DESC LIMIT 1) \
+         AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $1 ORDER BY r.at DESC, r.old_key";
+    tx.read(sql, &[holder.as_str().into()]).await.map(all)
+}
+
+/// Returns the changes that retired or split off one of the given keys, oldest first.
+pub(crate) async fn logged_changes(tx: &mut Tx, keys: &[String]) -> Result<Vec<LoggedChange>, Error> {
+    let sql = format!(
+        "SELECT {COLUMNS}, e.turn, (SELECT COUNT(*) FROM identity_moved m WHERE m.change = e.id) FROM identity_event e \
+         WHERE e.other_key IN (SELECT value ->> 0 FROM {{rows}}) ORDER BY e.at, e.id"
+    );
+    tx.read(&sql, &[Arg::rows(keys)]).await.map(all)
+}
+
+/// Returns the current keys of the persons with a merge of format 1 that has no log.
+pub(crate) async fn persons_with_unlogged_merges(store: &Store) -> Result<Vec<PersonKey>, Error> {
+    let sql = "SELECT DISTINCT COALESCE(r.new_key, e.other_key) FROM identity_event e \
+         LEFT JOIN person_redirect r ON r.old_key = e.other_key WHERE e.turn = 0 AND e.kind = 'person.merged' \
+         AND NOT EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = e.id)";
+    store.read(sql, &[]).await.map(all)
+}
+
+/// Returns the oldest unpublished merges and splits.
+///
+/// # Errors
+/// The database failed.
+pub async fn unpublished_events(store: &Store, limit: i64) -> Result<Vec<IdentityEvent>, Error> {
+    let sql =
+        "SELECT id, kind, person_key, other_key, event_id, at FROM identity_event WHERE published = 0 ORDER BY at, id LIMIT $1";
+    store.read(sql, &[limit.into()]).await.map(all)
+}
+
+/// Returns the decision counter of the oldest unpublished change.
+pub(crate) async fn first_unpublished_revision(store: &Store) -> Result<Option<i64>, Error> {
+    let sql = "SELECT turn FROM identity_event WHERE published = 0 ORDER BY at LIMIT 1";
+    store.read(sql, &[]).await.map(first)
+}
+
+/// Returns whether there is an unpublished change or a note about late records.
+pub(crate) async fn has_pending_changes(store: &Store) -> Result<bool, Error> {
+    let sql = "SELECT id FROM identity_event WHERE published = 0 UNION ALL SELECT id FROM identity_late LIMIT 1";
+    Ok(!store.read(sql, &[]).await?.is_empty())
+}
+
+/// Marks changes as published, and returns how many of them were unpublished.
+pub(crate) async fn mark_events_published(tx: &mut Tx, ids: Rows) -> Result<u64, Error> {
+    let sql = "UPDATE identity_event SET published = 1 FROM {rows} \
+         WHERE identity_event.id = value ->> 0 AND COALESCE(published = 0, FALSE)";
+    tx.execute(sql, &[ids.into()]).await
+}
+
+/// Inserts a note for each change of these persons after the decision counter `revision`. The note has the time of the last
+/// such change of any person. `suffix` makes its ID unique.
+pub(crate) async fn note_changes(tx: &mut Tx, persons: Rows, revision: i64, suffix: &str) -> Result<(), Error> {
+    let sql = "WITH since AS (SELECT id, at, kind, person_key, other_key FROM identity_event WHERE turn > $2), \
+         changed AS (SELECT id, at, kind, CASE WHEN kind = 'person.split' THEN person_key ELSE other_key END AS k FROM since) \
+         INSERT INTO identity_late (id, change, at, person_key, led_to, step) \
+         SELECT c.id || $3, c.id, (SELECT MAX(at) FROM changed), c.k, COALESCE(r.new_key, ''), \
+            CASE WHEN c.kind = 'person.split' OR r.new_key IS NULL THEN 'follow' ELSE 'tell' END \
+         FROM changed c LEFT JOIN person_redirect r ON r.old_key = c.k WHERE c.k IN (SELECT value ->> 0 FROM {rows}) ON CONFLICT DO NOTHING";
+    tx.put(sql, [persons.into(), revision.into(), suffix.into()]).await
+}
+
+/// Inserts a note for each split that revived a key of the batch after a merge that was not published yet.
+///
+/// If that merge is published after these records, it moves them to the other person. The split lists them only if they were
+/// already committed.
+pub(crate) async fn note_revivals(tx: &mut Tx, persons: Rows, published: i64, suffix: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) \
+         SELECT s.id || ':back' || $3, s.id, (SELECT MAX(at) FROM identity_event WHERE turn > $2) + 1, s.other_key, s.person_key, 'tell' \
+         FROM identity_event s WHERE s.turn > $2 AND s.kind = 'person.split' AND (s.other_key || '') IN (SELECT value ->> 0 FROM {rows}) \
+         AND EXISTS (SELECT 1 FROM identity_event m WHERE m.other_key = s.other_key AND m.kind = 'person.merged' AND m.turn + 0 > $2) \
+         AND NOT EXISTS (SELECT 1 FROM person_redirect r WHERE r.old_key = s.other_key) ON CONFLICT DO NOTHING";
+    tx.put(sql, [persons.into(), published.into(), suffix.into()]).await
+}
+
+/// Inserts a note for a split, so that it is reassigned again later. A batch that commits concurrently and the split cannot see
+/// each other.
+pub(crate) async fn note_split(tx: &mut Tx, split: &str, at: i64, person: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) VALUES ($1, $1, $2, $3, '', 'follow')";
+    tx.execute(sql, &[split.into(), at.into(), person.into()]).await.map(drop)
+}
+
+/// Returns the IDs of the oldest notes whose events must be reassigned.
+pub(crate) async fn due_note_ids(store: &Store, limit: i64) -> Result<Vec<String>, Error> {
+    let sql = "SELECT id FROM identity_late WHERE step = 'follow' ORDER BY at LIMIT $1";
+    store.read(sql, &[limit.into()]).await.map(all)
+}
+
+/// Returns a note by ID, with the current key of its person.
+pub(crate) async fn late_note(tx: &mut Tx, id: &str) -> Result<Option<LateNote>, Error> {
+    let sql = "SELECT COALESCE(r.new_key, l.person_key), e.event_id FROM identity_late l JOIN identity_event e ON e.id = l.change \
+         LEFT JOIN person_redirect r ON r.old_key = l.person_key WHERE l.id = $1";
+    tx.read(sql, &[id.into()]).await.map(first)
+}
+
+/// Deletes a note that has been processed.
+pub(crate) async fn delete_note(tx: &mut Tx, id: &str) -> Result<(), Error> {
+    let sql = "DELETE FROM identity_late WHERE id = $1";
+    tx.execute(sql, &[id.into()]).await.map(drop)
+}
+
+/// Moves a note to the end of the queue.
+pub(crate) async fn postpone_note(store: &Store, id: &str, now: i64) -> Result<(), Error> {
+    let sql = "UPDATE identity_late SET at = $2 WHERE id = $1";
+    store.write(sql, &[id.into(), now.into()]).await.map(drop)
+}
+
+/// Returns the oldest changes that must be published again.
+pub(crate) async fn republications(store: &Store, limit: i64) -> Result<Vec<Republication>, Error> {
+    let sql = "SELECT l.id, e.kind, l.led_to, l.person_key, e.event_id, l.at, e.id \
+         FROM identity_late l CROSS JOIN identity_event e WHERE e.id = l.change AND l.step = 'tell' ORDER BY l.at, l.id LIMIT $1";
+    store.read(sql, &[limit.into()]).await.map(all)
+}
+
+/// Marks notes as published, and returns how many of them were unpublished. Their events are reassigned next.
+pub(crate) async fn mark_notes_published(tx: &mut Tx, ids: Rows) -> Result<u64, Error> {
+    let sql = "UPDATE identity_late SET step = 'follow' WHERE step = 'tell' AND id IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[ids.into()]).await
+}
+
+/// Returns the merges that brought each record to its person.
+pub(crate) async fn intervening_merges(tx: &mut Tx, records: &[RetriedRecord<'_>]) -> Result<Vec<InterveningMerge>, Error> {
+    let sql = "SELECT r.old_key, value ->> 1, e.turn, e.event_id FROM {rows} CROSS JOIN person_redirect r CROSS JOIN identity_event e \
+         WHERE r.new_key = value ->> 0 AND e.other_key = r.old_key \
+         AND COALESCE(e.kind = 'person.merged' AND e.turn > 0 AND e.at >= CAST(value ->> 3 AS BIGINT), FALSE) \
+         AND EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = e.id AND m.kind = 'record' AND substr(m.id, 1, length(value ->> 2)) = value ->> 2)";
+    tx.read(sql, &[Arg::rows(records)]).await.map(all)
+}
+
+/// Returns the record marks by which events mention persons, under current or retired keys.
+pub(crate) async fn filed_mentions(store: &Store, mentions: &[EventKey<'_>]) -> Result<Vec<FiledEvent>, Error> {
+    let sql = "SELECT value ->> 0, e.event_id, e.records FROM {rows} CROSS JOIN person_event e \
+         WHERE e.person_key = value ->> 0 AND e.event_id = value ->> 1 \
+         UNION ALL SELECT value ->> 0, e.event_id, e.records FROM {rows} CROSS JOIN person_redirect r CROSS JOIN person_event e \
+         WHERE r.new_key = value ->> 0 AND e.person_key = r.old_key AND e.event_id = value ->> 1";
+    store.read(sql, &[Arg::rows(mentions)]).await.map(all)
+}
+
+/// Returns each key's current target, and whether the event is still filed under the key.
+pub(crate) async fn key_statuses(store: &Store, mentions: &[EventKey<'_>]) -> Result<Vec<KeyStatus>, Error> {
+    let sql = "SELECT value ->> 0, value ->> 1, \
+            COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 0), value ->> 0), \
+            COALESCE((SELECT CASE WHEN e.records = '' THEN 'left' ELSE 'there' END FROM person_event e \
+                WHERE e.person_key = value ->> 0 AND e.event_id = value ->> 1), '') FROM {rows}";
+    store.read(sql, &[Arg::rows(mentions)]).await.map(all)
+}
+
+/// Selects the events whose current key was once retired and came back without the event. A receiver that learns of that
+/// merge only now would move the event to a namesake, and no split would move it back.
+pub(crate) async fn unsafe_replacements(store: &Store, replacements: &[KeyReplacement<'_>]) -> Result<Vec<KeyInEvent>, Error> {
+    let sql = "SELECT value ->> 0, value ->> 1 FROM {rows} CROSS JOIN identity_event m \
+         WHERE m.other_key = value ->> 2 AND COALESCE(m.kind = 'person.merged', FALSE) AND NOT EXISTS ( \
+            SELECT 1 FROM identity_event s CROSS JOIN identity_moved l WHERE s.other_key = m.other_key AND s.person_key = m.person_key \
+            AND s.at >= m.at AND l.change = s.id AND l.kind = 'event' AND l.id = value ->> 1)";
+    store.read(sql, &[Arg::rows(replacements)]).await.map(all)
+}
+
+/// Selects the events filed under the given keys or under keys that redirect to them, with the records that currently tie
+/// each event to that person.
+pub(crate) async fn sent_events(store: &Store, keys: Rows) -> Result<Vec<SentEvent>, Error> {
+    let sql = "WITH names AS (SELECT value ->> 0 AS p, value ->> 0 AS k FROM {rows} \
+            UNION SELECT r.new_key, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) \
+         SELECT e.event_id, n.p, e.records FROM names n CROSS JOIN person_event e WHERE e.person_key = n.k";
+    store.read(sql, &[keys.into()]).await.map(all)
+}
+
+/// Returns the events that each split moved. For a split of format 1, returns the events that changed the moved records.
+/// Returns nothing for a split that is published again under the ID of its note.
+pub(crate) async fn split_events(store: &Store, splits: &[&IdentityEvent]) -> Result<Vec<SplitEvent>, Error> {
+    let sql = "SELECT m.change, m.id, value ->> 2 FROM {rows} CROSS JOIN identity_moved m WHERE m.change = value ->> 0 AND m.kind = 'event' \
+         UNION SELECT value ->> 0, h.event_id, value ->> 2 FROM {rows} CROSS JOIN source_record s CROSS JOIN said h WHERE s.person_key = value ->> 1 \
+         AND h.reference_id = s.reference_id AND NOT EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = value ->> 0) \
+         AND EXISTS (SELECT 1 FROM identity_event e WHERE e.id = value ->> 0)";
+    store.read(sql, &[Arg::rows(splits.iter().map(|split| (&split.id, &split.other_key, &split.person_key)))]).await.map(all)
+}
+
+/// Returns for each ledger chain where the IDs per delivery begin.
+pub(crate) async fn stored_ids_ends(store: &Store) -> Result<Vec<StoredIdsEnd>, Error> {
+    let sql = "SELECT chain, seq FROM stored_ids_until";
+    store.read(sql, &[]).await.map(all)
+}

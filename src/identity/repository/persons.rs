@@ -1,0 +1,518 @@
+//! Persons, their redirects and ID numbers, the name search index, the decision lock and the key check values.
+
+use serde_json::{Value, json};
+
+use super::access::{Reader, Retirement, all, execute_json_rows, execute_merges, execute_rows, first};
+use db::{Arg, Backend, Error, Rows, Store, Tx};
+use model::event::PersonKey;
+
+result_rows! {
+    /// A person's key and sequence number.
+    pub(crate) struct PersonSeq {
+        key: PersonKey,
+        seq: i64,
+    }
+
+    /// A retired key and the key that it redirects to.
+    pub(crate) struct Redirect {
+        old_key: String,
+        new_key: String,
+    }
+
+    /// A retired key and the time of its merge.
+    pub(crate) struct FormerKey {
+        key: PersonKey,
+        at: i64,
+    }
+
+    /// A retired key of a person who is being split.
+    pub(crate) struct RetiredKeyUse {
+        key: String,
+        at: i64,
+        /// Whether this is the first key of one of the person's records.
+        is_first: bool,
+    }
+
+    /// A person's encrypted golden record, by the key that was asked for.
+    pub(crate) struct Profile {
+        key: String,
+        sealed: String,
+    }
+
+    /// A person as the name search index needs it.
+    pub(crate) struct SearchablePerson {
+        key: String,
+        profile: String,
+        state: String,
+    }
+
+    /// A person with the decision counter of their last change.
+    pub(crate) struct ChangedPerson {
+        person: SearchablePerson,
+        revision: i64,
+    }
+
+    /// The last person that the name search index has processed.
+    pub(crate) struct SearchCursor {
+        revision: i64,
+        key: String,
+    }
+
+    /// An encrypted ID number that a person holds.
+    pub(crate) struct HeldNumber {
+        sealed: String,
+        class: String,
+        since: i64,
+    }
+
+    /// An ID number and the event that first gave it.
+    pub(crate) struct NumberOrigin {
+        hash: String,
+        event_id: String,
+        since: i64,
+    }
+
+    /// An ID number and its holder.
+    pub(crate) struct NumberHolder {
+        hash: String,
+        key: String,
+    }
+
+    /// A person who gives an ID number that ends in 000.
+    pub(crate) struct ZeroNumberClaimant {
+        hash: String,
+        key: String,
+        profile: String,
+    }
+
+    /// An encrypted key check value.
+    pub(crate) struct KeyCheck {
+        sealed: String,
+        name: String,
+    }
+}
+
+input_rows! {
+    /// A person's new encrypted golden record.
+    pub(crate) struct NewProfile<'a> {
+        key: &'a PersonKey,
+        sealed: String,
+        seq: i64,
+    }
+
+    /// An ID number that a person gets.
+    pub(crate) struct NewNumber<'a> {
+        hash: &'a str,
+        key: &'a PersonKey,
+        sealed: String,
+        class: &'a str,
+        event: &'a str,
+    }
+
+    /// An ID number that moves to another holder.
+    pub(crate) struct NumberTransfer<'a> {
+        hash: &'a str,
+        to: &'a str,
+    }
+
+    /// A person's claim to an ID number that ends in 000.
+    pub(crate) struct ZeroNumberClaim<'a> {
+        key: &'a PersonKey,
+        /// Empty if the number cannot be the person's only one.
+        hash: String,
+    }
+
+    /// A person's entry in the name search index.
+    pub(crate) struct NameHash<'a> {
+        key: &'a str,
+        hash: &'a str,
+    }
+}
+
+impl SearchablePerson {
+    pub(crate) fn is_active(&self) -> bool {
+        self.state == "active"
+    }
+}
+
+const SELECT_REVISION: &str = "SELECT turn FROM identity_turn WHERE name = 'index'";
+
+/// Returns the decision counter: the number of decisions so far.
+pub(crate) async fn current_revision(store: &Store) -> Result<i64, Error> {
+    Ok(first(store.read(SELECT_REVISION, &[]).await?).unwrap_or(0))
+}
+
+/// Takes the decision lock until the transaction ends, waiting for other routers, and returns the decision counter.
+pub(crate) async fn lock_decisions(tx: &mut Tx) -> Result<i64, Error> {
+    let sql = match tx.backend() {
+        Backend::Postgres => "SELECT turn FROM identity_turn WHERE name = 'index' FOR UPDATE",
+        // SQLite needs no lock, because the transaction is the only writer.
+        Backend::Sqlite => SELECT_REVISION,
+    };
+    Ok(first(tx.read(sql, &[]).await?).unwrap_or(0))
+}
+
+/// Takes the decision lock and increments the counter, for a decision that will certainly change something.
+pub(crate) async fn lock_and_increment(tx: &mut Tx) -> Result<(), Error> {
+    let sql = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'index'";
+    tx.execute(sql, &[]).await.map(drop)
+}
+
+/// Takes the lock that serialises changes to households.
+pub(crate) async fn lock_households(tx: &mut Tx) -> Result<(), Error> {
+    let sql = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'households'";
+    tx.execute(sql, &[]).await.map(drop)
+}
+
+/// Returns the check values of the current and the next encryption key. Empty if the database is not migrated yet.
+pub(crate) async fn encryption_key_checks(store: &Store) -> Result<Vec<KeyCheck>, Error> {
+    let sql = "SELECT sealed, name FROM identity_key_check WHERE name IN ('aes', 'aes-next') ORDER BY name";
+    store.read_if_exists("identity_key_check", sql, &[]).await.map(all)
+}
+
+/// Returns the check value of the current encryption key.
+pub(crate) async fn current_key_check(store: &Store) -> Result<Option<String>, Error> {
+    let sql = "SELECT sealed FROM identity_key_check WHERE name = 'aes'";
+    store.read(sql, &[]).await.map(first)
+}
+
+/// Returns the key check value with this name.
+pub(crate) async fn key_check(store: &Store, name: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT sealed FROM identity_key_check WHERE name = $1";
+    store.read(sql, &[name.into()]).await.map(first)
+}
+
+/// Stores a key check value, unless one with this name exists.
+pub(crate) async fn insert_key_check(store: &Store, name: &str, value: String) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_key_check (name, sealed) SELECT $1, $2 WHERE 1 = 1 ON CONFLICT DO NOTHING";
+    store.write(sql, &[name.into(), value.into()]).await.map(drop)
+}
+
+/// Stores the check value of the key that a rotation introduces.
+pub(crate) async fn set_next_key_check(store: &Store, sealed: String) -> Result<(), Error> {
+    let sql = "INSERT INTO identity_key_check (name, sealed) VALUES ('aes-next', $1) \
+         ON CONFLICT (name) DO UPDATE SET sealed = excluded.sealed";
+    store.write(sql, &[sealed.into()]).await.map(drop)
+}
+
+/// Returns the active person who has or had a key.
+pub(crate) async fn active_person(reader: Reader<'_>, key: &PersonKey) -> Result<Option<PersonSeq>, Error> {
+    let sql = "SELECT p.person_key, p.seq FROM person p WHERE p.state = 'active' \
+         AND p.person_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
+    reader.read(sql, &[key.as_str().into()]).await.map(first)
+}
+
+/// Returns the sequence number of a person.
+pub(crate) async fn person_seq(tx: &mut Tx, key: &PersonKey) -> Result<Option<i64>, Error> {
+    let sql = "SELECT seq FROM person WHERE person_key = $1";
+    tx.read(sql, &[key.as_str().into()]).await.map(first)
+}
+
+/// Returns the sequence numbers of the given person keys.
+pub(crate) async fn person_seqs(tx: &mut Tx, keys: Rows) -> Result<Vec<PersonSeq>, Error> {
+    let sql = "SELECT p.person_key, p.seq FROM {rows} JOIN person p ON p.person_key = value ->> 0";
+    tx.read(sql, &[keys.into()]).await.map(all)
+}
+
+/// Returns a person's encrypted golden record.
+pub(crate) async fn profile(store: &Store, key: &PersonKey) -> Result<Option<String>, Error> {
+    let sql = "SELECT profile FROM person WHERE person_key = $1";
+    store.read(sql, &[key.as_str().into()]).await.map(first)
+}
+
+/// Returns the golden records of persons by current or retired keys.
+pub(crate) async fn profiles(store: &Store, keys: &[&str]) -> Result<Vec<Profile>, Error> {
+    let sql = "SELECT value ->> 0, p.profile FROM {rows} LEFT JOIN person_redirect r ON r.old_key = value ->> 0 \
+         JOIN person p ON p.person_key = COALESCE(r.new_key, value ->> 0)";
+    let rows: Value = keys.iter().map(|key| json!([key])).collect();
+    store.read(sql, &[Arg::from(&rows)]).await.map(all)
+}
+
+/// Inserts the new persons of a batch.
+pub(crate) async fn insert_persons(tx: &mut Tx, persons: &[NewProfile<'_>], now: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
+         SELECT value ->> 0, 'active', value ->> 1, 1, $2, CAST(value ->> 2 AS BIGINT), \
+         (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows}";
+    execute_rows(tx, sql, persons.iter().collect(), &[now.into()]).await
+}
+
+/// Inserts a person that a split creates, with the next sequence number.
+pub(crate) async fn insert_split_person(tx: &mut Tx, key: &PersonKey, profile: String, now: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO person (person_key, state, profile, version, created_at, seq, turn) \
+         VALUES ($1, 'active', $2, 1, $3, (SELECT COALESCE(MAX(seq), 0) + 1 FROM person), \
+         (SELECT turn FROM identity_turn WHERE name = 'index'))";
+    tx.execute(sql, &[key.as_str().into(), profile.into(), now.into()]).await.map(drop)
+}
+
+/// Replaces golden records, and marks their persons as changed by the current decision.
+pub(crate) async fn update_profiles(tx: &mut Tx, persons: &[NewProfile<'_>]) -> Result<(), Error> {
+    let sql = "UPDATE person SET version = version + 1, profile = value ->> 1, \
+         turn = (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE person_key = value ->> 0";
+    execute_rows(tx, sql, persons.iter().collect(), &[]).await
+}
+
+/// Marks two persons as changed by the current decision, so that routers reload them.
+pub(crate) async fn touch_persons(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Error> {
+    let sql = "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') WHERE person_key IN ($1, $2)";
+    tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map(drop)
+}
+
+/// Bumps the revision of the retired keys of both sides, because their redirects may have changed.
+pub(crate) async fn touch_retired_keys(tx: &mut Tx, kept: &str, new: &str) -> Result<(), Error> {
+    let sql = "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') \
+         WHERE person_key IN (SELECT old_key FROM person_redirect WHERE new_key = $1 OR new_key = $2)";
+    tx.execute(sql, &[kept.into(), new.into()]).await.map(drop)
+}
+
+/// Redirects the retired keys of merges, and the keys that led to them, and marks the retired persons as merged.
+pub(crate) async fn retire_keys(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
+    let statements = [
+        "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE new_key = value ->> 'old'",
+        "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) \
+         SELECT value ->> 'old', value ->> 'new', value ->> 'why', value ->> 'e', CAST(value ->> 'at' AS BIGINT) FROM {rows}",
+        "UPDATE person SET state = 'merged', version = version + 1, turn = (SELECT turn FROM identity_turn WHERE name = 'index') \
+         FROM {rows} WHERE person_key = value ->> 'old'",
+    ];
+    for sql in statements {
+        execute_merges(tx, sql, merges).await?;
+    }
+    Ok(())
+}
+
+/// Deletes the redirect of a retired key and makes its person active again.
+pub(crate) async fn revive_key(tx: &mut Tx, key: &str) -> Result<(), Error> {
+    tx.execute("DELETE FROM person_redirect WHERE old_key = $1", &[key.into()]).await?;
+    tx.execute("UPDATE person SET state = 'active', version = version + 1 WHERE person_key = $1", &[key.into()]).await.map(drop)
+}
+
+/// Makes retired keys redirect to `new`.
+pub(crate) async fn repoint_redirects(tx: &mut Tx, retired: &[&str], new: &PersonKey) -> Result<(), Error> {
+    let sql = "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE old_key = value ->> 'old'";
+    let rows = retired.iter().map(|old| json!({"old": old, "new": new})).collect();
+    execute_json_rows(tx, sql, rows, "old", &[]).await
+}
+
+/// Returns the key that a retired key redirects to.
+pub(crate) async fn redirect_target(store: &Store, key: &PersonKey) -> Result<Option<PersonKey>, Error> {
+    let sql = "SELECT new_key FROM person_redirect WHERE old_key = $1";
+    store.read(sql, &[key.as_str().into()]).await.map(first)
+}
+
+/// Returns all redirects of the person who has or had a key.
+pub(crate) async fn redirects_of_person(store: &Store, key: &str) -> Result<Vec<Redirect>, Error> {
+    let sql = "SELECT old_key, new_key FROM person_redirect \
+         WHERE new_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
+    store.read(sql, &[key.into()]).await.map(all)
+}
+
+/// Returns the redirects to either of two current keys.
+pub(crate) async fn redirects_to_pair(tx: &mut Tx, one: &str, other: &str) -> Result<Vec<Redirect>, Error> {
+    let sql = "SELECT old_key, new_key FROM person_redirect WHERE new_key IN ($1, $2)";
+    tx.read(sql, &[one.into(), other.into()]).await.map(all)
+}
+
+/// Returns the keys that redirect to a current key, oldest merge first.
+pub(crate) async fn former_keys(store: &Store, key: &PersonKey) -> Result<Vec<FormerKey>, Error> {
+    let sql = "SELECT old_key, at FROM person_redirect WHERE new_key = $1 ORDER BY at, old_key";
+    store.read(sql, &[key.as_str().into()]).await.map(all)
+}
+
+/// Returns the keys that redirect to a current key, in no particular order.
+pub(crate) async fn retired_keys(store: &Store, key: &PersonKey) -> Result<Vec<String>, Error> {
+    let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1";
+    store.read(sql, &[key.as_str().into()]).await.map(all)
+}
+
+/// Returns the keys that redirect to either of two current keys.
+pub(crate) async fn retired_keys_of_pair(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<Vec<String>, Error> {
+    let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 OR new_key = $2";
+    tx.read(sql, &[one.as_str().into(), other.as_str().into()]).await.map(all)
+}
+
+/// Returns the keys that were merged into a person after the time `at`.
+pub(crate) async fn keys_retired_since(tx: &mut Tx, key: &PersonKey, at: i64) -> Result<Vec<String>, Error> {
+    let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 AND at > $2";
+    tx.read(sql, &[key.as_str().into(), at.into()]).await.map(all)
+}
+
+/// Selects a person's retired keys, oldest first, because the oldest key of a side is revived.
+pub(crate) async fn retired_keys_by_age(tx: &mut Tx, key: &PersonKey) -> Result<Vec<RetiredKeyUse>, Error> {
+    let sql = "SELECT r.old_key, r.at, \
+         (SELECT COUNT(*) FROM source_record s WHERE s.person_key = $1 AND s.first_key = r.old_key) \
+         FROM person_redirect r JOIN person p ON p.person_key = r.old_key WHERE r.new_key = $1 ORDER BY p.seq";
+    tx.read(sql, &[key.as_str().into()]).await.map(all)
+}
+
+/// Selects a key and all retired keys of its person.
+pub(crate) async fn key_with_retired_keys(tx: &mut Tx, key: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT $1 UNION SELECT old_key FROM person_redirect \
+         WHERE new_key = COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = $1), $1)";
+    tx.read(sql, &[key.into()]).await.map(all)
+}
+
+/// Returns the holder of an ID number.
+pub(crate) async fn number_holder(store: &Store, hash: &str) -> Result<Option<PersonKey>, Error> {
+    let sql = "SELECT person_key FROM person_identifier WHERE number_hash = $1 AND active = 1";
+    store.read(sql, &[hash.into()]).await.map(first)
+}
+
+/// Returns the sequence number of the holder of an ID number.
+pub(crate) async fn number_holder_seq(reader: Reader<'_>, hash: &str) -> Result<Option<i64>, Error> {
+    let sql = "SELECT p.seq FROM person_identifier i JOIN person p ON p.person_key = i.person_key \
+         WHERE i.number_hash = $1 AND i.active = 1";
+    reader.read(sql, &[hash.into()]).await.map(first)
+}
+
+/// Returns the holders of the given ID numbers.
+pub(crate) async fn number_holders(tx: &mut Tx, hashes: &[&str]) -> Result<Vec<NumberHolder>, Error> {
+    let sql = "SELECT i.number_hash, i.person_key FROM {rows} JOIN person_identifier i ON i.number_hash = value ->> 'h' AND i.active = 1";
+    let rows: Value = hashes.iter().map(|hash| json!({"h": hash})).collect();
+    tx.read(sql, &[Arg::from(&rows)]).await.map(all)
+}
+
+/// Returns the given number hashes that have a holder.
+pub(crate) async fn held_hashes(store: &Store, hashes: Rows) -> Result<Vec<String>, Error> {
+    let sql =
+        "SELECT i.number_hash FROM {rows} CROSS JOIN person_identifier i WHERE i.number_hash = value ->> 0 AND i.active = 1";
+    store.read(sql, &[hashes.into()]).await.map(all)
+}
+
+/// Returns the ID numbers of a person, oldest first.
+pub(crate) async fn held_numbers(store: &Store, key: &PersonKey) -> Result<Vec<HeldNumber>, Error> {
+    let sql = "SELECT number, class, since FROM person_identifier WHERE person_key = $1 AND active = 1 \
+         ORDER BY since, class, number_hash";
+    store.read(sql, &[key.as_str().into()]).await.map(all)
+}
+
+/// Returns where each ID number of a person came from.
+pub(crate) async fn number_origins(tx: &mut Tx, key: &PersonKey) -> Result<Vec<NumberOrigin>, Error> {
+    let sql = "SELECT number_hash, event_id, since FROM person_identifier WHERE person_key = $1 AND COALESCE(active = 1, FALSE)";
+    tx.read(sql, &[key.as_str().into()]).await.map(all)
+}
+
+/// Inserts the new ID numbers of a batch, and skips those that have a holder.
+pub(crate) async fn insert_numbers(tx: &mut Tx, numbers: &[NewNumber<'_>], now: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
+         SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, 1, value ->> 4, $2 FROM {rows} \
+         WHERE 1 = 1 ON CONFLICT DO NOTHING";
+    execute_rows(tx, sql, numbers.iter().collect(), &[now.into()]).await
+}
+
+/// Inserts ID numbers that are known to have no holder.
+pub(crate) async fn insert_unheld_numbers(tx: &mut Tx, numbers: &[NewNumber<'_>], now: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
+         SELECT value ->> 'h', value ->> 'k', value ->> 'n', value ->> 'c', 1, value ->> 'e', $2 FROM {rows}";
+    let rows =
+        numbers.iter().map(|new| json!({"h": new.hash, "k": new.key, "n": new.sealed, "c": new.class, "e": new.event})).collect();
+    execute_json_rows(tx, sql, rows, "h", &[now.into()]).await
+}
+
+/// Moves ID numbers to other holders. They no longer count as assigned by a reviewer.
+pub(crate) async fn transfer_numbers(tx: &mut Tx, transfers: &[NumberTransfer<'_>]) -> Result<(), Error> {
+    let sql = "UPDATE person_identifier SET person_key = value ->> 1, awarded = 0 FROM {rows} WHERE number_hash = value ->> 0 AND active = 1";
+    execute_rows(tx, sql, transfers.iter().collect(), &[]).await
+}
+
+/// Gives the ID numbers of retired keys to the surviving persons.
+pub(crate) async fn merge_numbers(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
+    let sql = "UPDATE person_identifier SET person_key = value ->> 'new' FROM {rows} WHERE person_key = value ->> 'old'";
+    execute_merges(tx, sql, merges).await
+}
+
+/// Gives an ID number to a person by a reviewer's decision.
+pub(crate) async fn award_number(tx: &mut Tx, hash: &str, to: &PersonKey) -> Result<(), Error> {
+    let sql = "UPDATE person_identifier SET person_key = $2, awarded = 1 WHERE number_hash = $1 AND active = 1";
+    tx.execute(sql, &[hash.into(), to.as_str().into()]).await.map(drop)
+}
+
+/// Returns the hashes of the ID numbers that a reviewer assigned to a person.
+pub(crate) async fn awarded_numbers(tx: &mut Tx, key: &PersonKey) -> Result<Vec<String>, Error> {
+    let sql = "SELECT number_hash FROM person_identifier WHERE person_key = $1 AND COALESCE(active = 1 AND awarded = 1, FALSE)";
+    tx.read(sql, &[key.as_str().into()]).await.map(all)
+}
+
+/// Marks an ID number as assigned by a reviewer, if this person holds it.
+pub(crate) async fn keep_awarded(tx: &mut Tx, hash: &str, holder: &PersonKey) -> Result<(), Error> {
+    let sql =
+        "UPDATE person_identifier SET awarded = 1 WHERE number_hash = $1 AND active = 1 AND COALESCE(person_key = $2, FALSE)";
+    tx.execute(sql, &[hash.into(), holder.as_str().into()]).await.map(drop)
+}
+
+/// Gives an ID number back to a person, with its earlier `awarded` flag.
+pub(crate) async fn restore_number(tx: &mut Tx, hash: &str, to: &PersonKey, awarded: i64) -> Result<(), Error> {
+    let sql = "UPDATE person_identifier SET person_key = $2, awarded = $3 WHERE number_hash = $1 AND active = 1";
+    tx.execute(sql, &[hash.into(), to.as_str().into(), awarded.into()]).await.map(drop)
+}
+
+/// Deactivates an ID number, if this person holds it.
+pub(crate) async fn release_number(tx: &mut Tx, hash: &str, holder: &PersonKey) -> Result<(), Error> {
+    let sql = "UPDATE person_identifier SET active = 0 WHERE number_hash = $1 AND person_key = $2 AND active = 1";
+    tx.execute(sql, &[hash.into(), holder.as_str().into()]).await.map(drop)
+}
+
+/// Selects the claimants of the given numbers. A person who holds another number is excluded, even if no record gives it any
+/// more.
+pub(crate) async fn zero_number_claimants(store: &Store, hashes: Rows) -> Result<Vec<ZeroNumberClaimant>, Error> {
+    let sql = "SELECT u.number_hash, p.person_key, p.profile FROM {rows} CROSS JOIN person_uncut u CROSS JOIN person p \
+         WHERE u.number_hash = value ->> 0 AND p.person_key = u.person_key AND p.state = 'active' AND NOT EXISTS \
+         (SELECT 1 FROM person_identifier i WHERE i.person_key = p.person_key AND i.active = 1 AND i.class <> 'document')";
+    store.read(sql, &[hashes.into()]).await.map(all)
+}
+
+/// Stores each person's claim to an ID number that ends in 000.
+pub(crate) async fn upsert_zero_number_claims(tx: &mut Tx, claims: &[ZeroNumberClaim<'_>]) -> Result<(), Error> {
+    let sql = "INSERT INTO person_uncut (person_key, number_hash) SELECT value ->> 0, value ->> 1 FROM {rows} \
+         WHERE 1 = 1 ON CONFLICT (person_key) DO UPDATE SET number_hash = excluded.number_hash";
+    execute_rows(tx, sql, claims.iter().collect(), &[]).await
+}
+
+/// Returns those of the given sequence numbers whose person has no row in `person_uncut`.
+pub(crate) async fn persons_without_zero_number_claim(store: &Store, seqs: Rows) -> Result<Vec<i64>, Error> {
+    let sql = "SELECT p.seq FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT) \
+         WHERE NOT EXISTS (SELECT 1 FROM person_uncut u WHERE u.person_key = p.person_key)";
+    store.read(sql, &[seqs.into()]).await.map(all)
+}
+
+/// Returns the position up to which the name search index is current.
+pub(crate) async fn search_cursor(store: &Store) -> Result<Option<SearchCursor>, Error> {
+    let sql = "SELECT turn, person_key FROM person_find_mark WHERE name = 'last'";
+    store.read(sql, &[]).await.map(first)
+}
+
+/// Moves the cursor of the name search index.
+pub(crate) async fn set_search_cursor(tx: &mut Tx, revision: i64, key: &str) -> Result<(), Error> {
+    let sql = "UPDATE person_find_mark SET turn = $1, person_key = $2 WHERE name = 'last'";
+    tx.execute(sql, &[revision.into(), key.into()]).await.map(drop)
+}
+
+/// Selects the next changed persons. The cursor is passed as parameters, because with a join PostgreSQL sorts all persons at
+/// each step.
+pub(crate) async fn persons_changed_after(
+    store: &Store,
+    revision: i64,
+    key: &str,
+    limit: i64,
+) -> Result<Vec<ChangedPerson>, Error> {
+    let sql = "SELECT person_key, profile, state, turn FROM person WHERE (turn, person_key) > ($1, $2) ORDER BY turn, person_key LIMIT $3";
+    store.read(sql, &[revision.into(), key.into(), limit.into()]).await.map(all)
+}
+
+/// Returns the persons with this hash in the name search index, with their golden records.
+pub(crate) async fn profiles_by_name_hash(store: &Store, hash: &str, limit: i64) -> Result<Vec<SearchablePerson>, Error> {
+    let sql = "SELECT p.person_key, p.profile, p.state FROM person_find f CROSS JOIN person p \
+         WHERE f.hash = $1 AND p.person_key = f.person_key LIMIT $2";
+    store.read(sql, &[hash.into(), limit.into()]).await.map(all)
+}
+
+/// Returns the keys with this hash in the name search index, in order.
+pub(crate) async fn keys_by_name_hash(store: &Store, hash: &str, limit: i64) -> Result<Vec<PersonKey>, Error> {
+    let sql = "SELECT person_key FROM person_find WHERE hash = $1 ORDER BY person_key LIMIT $2";
+    store.read(sql, &[hash.into(), limit.into()]).await.map(all)
+}
+
+/// Stores entries of the name search index.
+pub(crate) async fn upsert_name_hashes(tx: &mut Tx, hashes: &[NameHash<'_>]) -> Result<(), Error> {
+    let sql = "INSERT INTO person_find (person_key, hash) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
+         ON CONFLICT (person_key) DO UPDATE SET hash = excluded.hash WHERE person_find.hash <> excluded.hash";
+    tx.execute(sql, &[Arg::rows(hashes)]).await.map(drop)
+}
