@@ -301,3 +301,69 @@ pub async fn outbox_messages(store: &Store, occurrences: &[String]) -> Result<Ve
     let rows = store.read(sql, &[Arg::rows(occurrences)]).await?;
     Ok(rows.iter().map(|row| OutboxMessage { occurrence: row.text(0), sealed: row.text(1) }).collect())
 }
+
+/// An event that is filed under a person key.
+pub struct PersonEvent {
+    pub person_key: String,
+    pub event_id: String,
+    /// The space-separated marks of the source records behind the mention.
+    pub marks: String,
+}
+
+/// An event's mention of a person, to store.
+pub struct MarkedMention<'a> {
+    pub person: &'a str,
+    pub event: &'a str,
+    /// The space-separated marks of the source records behind the mention. Empty if the event has moved to another person.
+    pub marks: String,
+}
+
+/// A person key that an event was sent under.
+pub struct SentUnder<'a> {
+    pub person: &'a str,
+    pub event: &'a str,
+}
+
+/// Files events under person keys, and replaces the marks of those that are already filed. The rows must be sorted.
+///
+/// # Errors
+/// The database failed.
+pub async fn upsert_mentions(tx: &mut Tx, mentions: &[MarkedMention<'_>]) -> Result<(), Error> {
+    if mentions.is_empty() {
+        return Ok(());
+    }
+    let sql = "INSERT INTO person_event (person_key, event_id, records) SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows} \
+         WHERE true ON CONFLICT (person_key, event_id) DO UPDATE SET records = excluded.records \
+         WHERE person_event.records <> excluded.records";
+    tx.put(sql, [Arg::rows(mentions.iter().map(|mention| (mention.person, mention.event, &mention.marks)))]).await
+}
+
+/// Files events under keys without marks: each was sent under that key, but no longer refers to it. Existing rows stay.
+///
+/// # Errors
+/// The database failed.
+pub async fn record_sent_under(tx: &mut Tx, sent: &[SentUnder<'_>]) -> Result<(), Error> {
+    let sql = "INSERT INTO person_event (person_key, event_id, records) SELECT value ->> 0, value ->> 1, '' FROM {rows} \
+         WHERE true ON CONFLICT DO NOTHING";
+    tx.put(sql, [Arg::rows(sent.iter().map(|one| (one.person, one.event)))]).await
+}
+
+/// Returns the events that are filed under the given person keys and still refer to them.
+///
+/// # Errors
+/// The database failed.
+pub async fn events_of_persons(tx: &mut Tx, keys: Rows) -> Result<Vec<PersonEvent>, Error> {
+    let sql = "SELECT e.person_key, e.event_id, e.records FROM {rows} CROSS JOIN person_event e \
+         WHERE e.person_key = value ->> 0 AND e.records <> ''";
+    let rows = tx.read(sql, &[keys.into()]).await?;
+    Ok(rows.iter().map(|row| PersonEvent { person_key: row.text(0), event_id: row.text(1), marks: row.text(2) }).collect())
+}
+
+/// Returns the IDs of all events that were ever filed under a person key.
+///
+/// # Errors
+/// The database failed.
+pub async fn event_ids_of(tx: &mut Tx, key: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT event_id FROM person_event WHERE person_key = $1";
+    Ok(tx.read(sql, &[key.into()]).await?.iter().map(|row| row.text(0)).collect())
+}

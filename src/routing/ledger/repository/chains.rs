@@ -412,3 +412,12 @@ pub async fn routing_chain_heads(store: &Store) -> Result<Vec<(String, i64)>, Er
     let rows = store.read(sql, &[]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
+
+/// Returns the JSON bodies of the manual decisions with this event ID, newest first.
+///
+/// # Errors
+/// The database failed.
+pub async fn decision_bodies(store: &Store, event_id: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'decided' ORDER BY at DESC, seq DESC";
+    Ok(store.read(sql, &[event_id.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
