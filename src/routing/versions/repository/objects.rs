@@ -426,3 +426,18 @@ pub async fn object_versions(store: &Store, objects: &[String]) -> Result<Vec<La
         })
         .collect())
 }
+
+/// The latest version of an object.
+pub struct LastVersion {
+    pub is_delete: bool,
+    pub event_id: String,
+}
+
+/// Returns the latest version of an object.
+///
+/// # Errors
+/// The database failed.
+pub async fn last_version(store: &Store, object_id: &str) -> Result<Option<LastVersion>, Error> {
+    let rows = store.read("SELECT said, event_id FROM fence WHERE object_id = $1", &[object_id.into()]).await?;
+    Ok(rows.first().map(|row| LastVersion { is_delete: row.str(0).starts_with("delete:"), event_id: row.text(1) }))
+}
