@@ -5,7 +5,6 @@ mod change;
 mod claims;
 mod correct;
 mod followup_reviews;
-
 mod merged_numbers;
 mod nameless;
 mod rebuild;

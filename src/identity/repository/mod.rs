@@ -43,7 +43,6 @@ macro_rules! input_rows {
 
 mod access;
 pub mod changes;
-pub mod foreign;
 pub mod households;
 mod loading;
 pub mod persons;

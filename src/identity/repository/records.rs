@@ -205,7 +205,7 @@ pub(crate) struct RecordRemarks<'a> {
     pub remarks: String,
 }
 
-///+cleared_numbers.SELECT_RECORDS
+/// Returns the source records of the mentions. Follows redirects, because the person may have been merged since the lookup.
 pub(crate) async fn mentioned_records(tx: &mut Tx, mentions: &[MentionLookup<'_>]) -> Result<Vec<MentionedRecord>, Error> {
     let sql = "SELECT CAST(value ->> 2 AS BIGINT), s.reference_id, s.person_key, s.remarks, w.said_id, w.sealed \
          FROM {rows} CROSS JOIN source_record s CROSS JOIN statement w \

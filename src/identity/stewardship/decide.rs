@@ -11,7 +11,6 @@ use crate::index::{
     manual::{Change, DecisionContext, Merged, SplitResult, Undone},
     review::{Answer, ObsoleteReason, OpenReview, ReviewTask},
 };
-use crate::repository::foreign;
 use db::{Store, Tx};
 use errors::{Code, Fault};
 use ledger::{Entry, Kind, chain, line, objects};
@@ -84,7 +83,7 @@ impl StewardshipService {
     /// # Errors
     /// The database failed.
     pub async fn reason_of(&self, change: &Change) -> Result<Option<String>, db::Error> {
-        let bodies = foreign::decision_bodies(&self.store, &change.event_id).await?;
+        let bodies = ledger::repository::chains::decision_bodies(&self.store, &change.event_id).await?;
         let bodies = bodies.iter().filter_map(|body| serde_json::from_str::<Value>(body).ok());
         // One event can raise several review tasks, so pick the decision about this change.
         let about = |body: &Value| {
@@ -176,7 +175,7 @@ impl StewardshipService {
         let named = objects::of(&self.store, &raised).await?;
         for one in waiting {
             let Some(object) = named.get(&one.event_id) else { continue };
-            let Some(last) = foreign::last_version(&self.store, object.as_str()).await? else { continue };
+            let Some(last) = versions::repository::objects::last_version(&self.store, object.as_str()).await? else { continue };
             let reason = if last.is_delete {
                 Some(ObsoleteReason::Withdrawn)
             } else if one.is_about_a_value() && last.event_id != one.event_id {

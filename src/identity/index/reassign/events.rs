@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{PersonPair, ReassignedEvents, Reassignment, Reassignments};
-use crate::repository::foreign::{FactTie, FactVersion, ObjectVersion, PersonEvent};
-use crate::repository::{self, OwnedRecord, RecordUpdate, foreign};
+use crate::repository::{self, OwnedRecord, RecordUpdate};
 use db::{Error, Tx};
+use ledger::repository::arrival::{self, PersonEvent};
 use model::event::object_of;
+use versions::repository::facts::{self, FactTie, FactVersion, ObjectVersion};
 
 /// Placeholder for the record marks of an event that was stored in format 1, which has none.
 const UNKNOWN: &str = "?";
@@ -48,9 +49,9 @@ pub async fn record_mentions(tx: &mut Tx, mut named: Vec<(&str, &str, RecordMark
     let mut rows = Vec::new();
     for same in named.chunk_by(|one, other| (one.0, one.1) == (other.0, other.1)) {
         let marks: Vec<&str> = same.iter().map(|(.., mark)| mark.as_str()).collect();
-        rows.push(foreign::Mention { person: same[0].0, event: same[0].1, marks: marks.join(" ") });
+        rows.push(arrival::MarkedMention { person: same[0].0, event: same[0].1, marks: marks.join(" ") });
     }
-    foreign::upsert_mentions(tx, &rows).await
+    arrival::upsert_mentions(tx, &rows).await
 }
 
 /// Refiles each event of two persons under the person who now owns the source records that it mentions.
@@ -59,7 +60,7 @@ pub(super) async fn reassign_events<'a>(
     pair: &PersonPair<'a>,
 ) -> Result<(Reassignments<'a>, [ReassignedEvents; 2]), Error> {
     let (events, records) =
-        (foreign::events_of_persons(tx, pair.keys()).await?, repository::records_of_pair(tx, pair.now[0], pair.now[1]).await?);
+        (arrival::events_of_persons(tx, pair.keys()).await?, repository::records_of_pair(tx, pair.now[0], pair.now[1]).await?);
     let owners: BTreeMap<RecordMark, usize> =
         records.iter().map(|row| (RecordMark::of(row.id.as_str()), pair.side(row.person_key.as_str()))).collect();
     let inferred = infer(tx, pair, &events, &records).await?;
@@ -78,9 +79,9 @@ pub(super) async fn reassign_events<'a>(
     marks.retain(|(_, event), _| reassigned.contains(&(event, 0)) || reassigned.contains(&(event, 1)));
     let rows: Vec<_> = marks
         .into_iter()
-        .map(|((person, event), marks)| foreign::Mention { person, event, marks: Vec::from_iter(marks).join(" ") })
+        .map(|((person, event), marks)| arrival::MarkedMention { person, event, marks: Vec::from_iter(marks).join(" ") })
         .collect();
-    foreign::upsert_mentions(tx, &rows).await?;
+    arrival::upsert_mentions(tx, &rows).await?;
     let mut result: [ReassignedEvents; 2] = Default::default();
     for (event, side) in on_one_side(mentioned.iter().copied()) {
         let direction = &mut result[1 - side];
@@ -96,7 +97,7 @@ pub(super) async fn reassign_events<'a>(
 pub(super) async fn other_owners(tx: &mut Tx, person: &str) -> Result<Vec<String>, Error> {
     let one = PersonPair::of(tx, [person; 2]).await?;
     let (events, own_records) =
-        (foreign::events_of_persons(tx, one.keys()).await?, repository::records_of_pair(tx, person, person).await?);
+        (arrival::events_of_persons(tx, one.keys()).await?, repository::records_of_pair(tx, person, person).await?);
     let own_records: BTreeSet<RecordMark> =
         own_records.iter().map(|row| RecordMark::of(row.id.as_str())).chain([RecordMark::NONE]).collect();
     let marks: BTreeSet<RecordMark> = events.iter().flat_map(|row| row.marks.split(' ')).map(RecordMark::of).collect();
@@ -126,7 +127,7 @@ async fn infer(
     }
     let (updates, versions) = (
         repository::record_updates_of_pair(tx, pair.now[0], pair.now[1]).await?,
-        foreign::fact_versions_of_persons(tx, pair.keys()).await?,
+        facts::fact_versions_of_persons(tx, pair.keys()).await?,
     );
     let by_update = on_one_side(updates.iter().map(|row| (row.event_id.as_str(), pair.side(row.person_key.as_str()))));
     let by_system = on_one_side(records.iter().map(|row| (row.system.as_str(), pair.side(row.person_key.as_str()))));
@@ -134,7 +135,7 @@ async fn infer(
     let all_versions = || versions.iter().map(|fact| &fact.version).chain(&holders);
     let by_object =
         on_one_side(all_versions().filter_map(|row| Some((row.object_id.as_str(), *by_update.get(row.event_id.as_str())?))));
-    let (ties, merge) = (foreign::fact_ties_of_persons(tx, pair.keys()).await?, repository::last_merge(tx, pair.now[1]).await?);
+    let (ties, merge) = (facts::fact_ties_of_persons(tx, pair.keys()).await?, repository::last_merge(tx, pair.now[1]).await?);
     // Facts stored while the persons were separate have the right key, even a payment to one person under the other's case.
     let since = if merge.revision == 0 { merge.at } else { i64::MAX };
     let tied = on_one_side(spread(sides_by_object(pair, events, records, &updates, &versions), &ties).into_iter());
@@ -161,9 +162,9 @@ async fn holders(tx: &mut Tx, versions: &[FactVersion]) -> Result<Vec<ObjectVers
     let mut persons = BTreeSet::new();
     for FactVersion { version, subject, .. } in versions.iter().filter(|fact| fact.dataset == "welfare-entitlement") {
         let related_id = object_of(&version.event_id, &format!("/systems/{}", version.system), "person/v1", subject);
-        persons.insert(foreign::RelatedObject { object_id: &version.object_id, system: &version.system, related_id });
+        persons.insert(facts::RelatedObject { object_id: &version.object_id, system: &version.system, related_id });
     }
-    foreign::related_versions(tx, &Vec::from_iter(persons)).await
+    facts::related_versions(tx, &Vec::from_iter(persons)).await
 }
 
 /// Returns pairs of an object and the side (0 or 1) whose records its versions updated.

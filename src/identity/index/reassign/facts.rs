@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use super::{PersonPair, Reassignments};
 use crate::index::IdentityKeys;
-use crate::repository::foreign;
 use db::{Error, Tx, process};
+use versions::repository::facts;
 
 /// Encryption purpose of facts, which is empty.
 const FACT: &str = "";
@@ -19,19 +19,19 @@ pub(super) async fn reassign_facts(
     pair: &PersonPair<'_>,
     reassignments: &Reassignments<'_>,
 ) -> Result<(), Error> {
-    let facts = foreign::facts_of_persons(tx, pair.keys()).await?;
+    let facts = facts::facts_of_persons(tx, pair.keys()).await?;
     let (mut left, mut taken, mut alerts, mut bodies) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new(), Vec::new());
     let mut undecryptable = Vec::new();
     for fact in &facts {
         let (key, object, side) = (fact.person_key.as_str(), fact.object_id.as_str(), pair.side(fact.person_key.as_str()));
         let Some(reassignment) = reassignments.get(&(fact.event_id.clone(), side)) else { continue };
-        taken.insert(foreign::PersonLink { object_id: object, person: reassignment.to });
+        taken.insert(facts::PersonLink { object_id: object, person: reassignment.to });
         if reassignment.has_left {
-            left.insert(foreign::PersonLink { object_id: object, person: key });
-            alerts.extend([key, pair.now[side]].map(|from| foreign::AlertMove { object_id: object, from, to: reassignment.to }));
+            left.insert(facts::PersonLink { object_id: object, person: key });
+            alerts.extend([key, pair.now[side]].map(|from| facts::AlertMove { object_id: object, from, to: reassignment.to }));
         }
         match rekey_uncovered_members(keys, fact, pair, reassignments) {
-            Ok(Some(body)) => bodies.push(foreign::NewBody { object_id: object, event_id: &fact.event_id, sealed: body }),
+            Ok(Some(body)) => bodies.push(facts::NewBody { object_id: object, event_id: &fact.event_id, sealed: body }),
             Ok(None) => {}
             Err(error) => undecryptable.push((fact.at, error)),
         }
@@ -44,17 +44,17 @@ pub(super) async fn reassign_facts(
         }
         tracing::warn!(code = %db::sealed::UNDECRYPTABLE, "reassigned a corrupt fact to its person without reading it");
     }
-    foreign::replace_fact_bodies(tx, &bodies).await?;
-    foreign::set_person_links(tx, &Vec::from_iter(left), true).await?;
-    foreign::set_person_links(tx, &Vec::from_iter(taken), false).await?;
-    foreign::move_alerts(tx, &Vec::from_iter(alerts)).await
+    facts::replace_fact_bodies(tx, &bodies).await?;
+    facts::set_person_links(tx, &Vec::from_iter(left), true).await?;
+    facts::set_person_links(tx, &Vec::from_iter(taken), false).await?;
+    facts::move_alerts(tx, &Vec::from_iter(alerts)).await
 }
 
 /// Updates the person keys of the uncovered members that a household fact lists. Returns the newly encrypted body, or `None`
 /// if nothing changed.
 fn rekey_uncovered_members(
     keys: &IdentityKeys,
-    fact: &foreign::LinkedFact,
+    fact: &facts::LinkedFact,
     pair: &PersonPair<'_>,
     reassignments: &Reassignments<'_>,
 ) -> Result<Option<String>, Error> {

@@ -11,8 +11,9 @@ use std::collections::BTreeSet;
 
 use super::{RecordMark, events, reassign_and_announce};
 use crate::index::{IdentityKeys, decision_lock};
-use crate::repository::{self, foreign};
+use crate::repository;
 use db::{Error, Rows, Store, Tx};
+use ledger::repository::arrival;
 use model::clock;
 
 /// Maximum number of notes processed in one pass.
@@ -85,8 +86,8 @@ pub async fn note_retried(tx: &mut Tx, mentions: &[RetriedMention<'_>], lookup: 
     merges.retain(|merge| merge.revision > lookup.revision || !events.contains(merge.cause.as_str()));
     let Some(first) = merges.iter().map(|merge| merge.revision).min() else { return Ok(()) };
     let sent: Vec<_> =
-        merges.iter().map(|merge| foreign::SentUnder { person: &merge.retired_key, event: &merge.event_id }).collect();
-    foreign::record_sent_under(tx, &sent).await?;
+        merges.iter().map(|merge| arrival::SentUnder { person: &merge.retired_key, event: &merge.event_id }).collect();
+    arrival::record_sent_under(tx, &sent).await?;
     note(tx, merges.iter().map(|merge| merge.retired_key.as_str()).collect(), LookupPoint { revision: first - 1, ..lookup }).await
 }
 

@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::index::{StoreIndex, write};
-use crate::repository::{self, Change, HistoryEntry, LoggedChange, PastTask, foreign};
+use crate::repository::{self, Change, HistoryEntry, LoggedChange, PastTask};
 use db::{Error, Tx};
+use ledger::repository::arrival;
 use model::event::PersonKey;
 
 /// Merge log entries: the change ID, and the kind and ID of the item that it moved.
@@ -124,7 +125,7 @@ async fn records_moved_by_splits(
         if !(seen.insert(change.other_key.as_str()) && change.id.starts_with("split:")) {
             continue;
         }
-        let events = foreign::event_ids_of(tx, change.other_key.as_str()).await?;
+        let events = arrival::event_ids_of(tx, change.other_key.as_str()).await?;
         let events: BTreeSet<&str> = events.iter().map(String::as_str).collect();
         let is_alone = |statement: &HistoryEntry| {
             records_by_event.get(statement.event_id.as_str()).is_some_and(|records| records.len() == 1)
