@@ -28,6 +28,8 @@ const STEPS: &[Step] = &[
         run: |hub| Box::pin(verification::upgrade::fill_query_delivery_ids(hub.store, hub.keys)),
     },
     Step { name: "ledger.count_outstanding_deliveries", run: |hub| Box::pin(outstanding::count_deliveries(hub.store)) },
+    Step { name: "identity.log_old_merges", run: |hub| Box::pin(identity::upgrade::log_old_merges(hub.index)) },
+    Step { name: "identity.index_zero_numbers", run: |hub| Box::pin(identity::upgrade::index_zero_numbers(hub.index)) },
 ];
 
 /// How long the other processes wait for the owner of a step after its last renewal.
