@@ -2,30 +2,28 @@
 
 use std::path::Path;
 
+use glob::{MatchOptions, Pattern};
+
+const OPTIONS: MatchOptions =
+    MatchOptions { case_sensitive: false, require_literal_separator: false, require_literal_leading_dot: false };
+
 /// Returns whether `name` matches `glob`, where `*` is any string and `?` is one character. ASCII case is ignored, because
 /// DOS programs use it inconsistently.
 pub fn matches(glob: &str, name: &str) -> bool {
-    let glob: Vec<char> = glob.to_ascii_lowercase().chars().collect();
-    let name: Vec<char> = name.to_ascii_lowercase().chars().collect();
-    let (mut g, mut n, mut star) = (0, 0, None);
-    while n < name.len() {
-        match glob.get(g) {
-            Some('*') => {
-                star = Some((g, n));
-                g += 1;
-            }
-            Some(c) if *c == '?' || *c == name[n] => (g, n) = (g + 1, n + 1),
-            _ => match star {
-                // Backtrack: let the last star match one more character.
-                Some((at, from)) => {
-                    star = Some((at, from + 1));
-                    (g, n) = (at + 1, from + 1);
-                }
-                None => return false,
-            },
+    Pattern::new(&library_syntax(glob)).is_ok_and(|pattern| pattern.matches_with(name, OPTIONS))
+}
+
+/// Removes the meanings that only the library knows: `[` is an ordinary character, and `**` is the same as `*`.
+fn library_syntax(glob: &str) -> String {
+    let mut pattern = String::with_capacity(glob.len());
+    for c in glob.chars() {
+        match c {
+            '*' if pattern.ends_with('*') => {}
+            '[' => pattern.push_str("[[]"),
+            _ => pattern.push(c),
         }
     }
-    glob[g..].iter().all(|c| *c == '*')
+    pattern
 }
 
 /// Returns whether a glob names only files directly inside the folder: it is not empty, has no `/` and does not start with a
@@ -37,6 +35,18 @@ pub fn valid_glob(glob: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_star_and_question_mark_are_special() {
+        for (glob, name) in
+            [("[1]*.csv", "[1]a.CSV"), ("a[", "a["), ("[!a]", "[!a]"), ("a***b", "a/.b"), ("*", ".a"), ("??", "低保")]
+        {
+            assert!(matches(glob, name), "{glob} {name}");
+        }
+        for (glob, name) in [("[12].csv", "1.csv"), ("**/a", "a"), ("É", "é")] {
+            assert!(!matches(glob, name), "{glob} {name}");
+        }
+    }
 
     #[test]
     fn globs_match_and_are_validated() {

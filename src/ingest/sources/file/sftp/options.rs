@@ -168,9 +168,7 @@ const URL_FORMAT: &str = "`sftp://user@host:22/folder`";
 
 /// Percent-decodes a part of a URL, in which Chinese characters appear as `%E5…`.
 fn percent_decode(part: &str) -> String {
-    // Protect the characters that are special only in form encoding.
-    let text = part.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-    url::form_urlencoded::parse(text.as_bytes()).next().map(|(text, _)| text.into_owned()).unwrap_or_default()
+    percent_encoding::percent_decode_str(part).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -148,7 +148,7 @@ fn with_attachments(text: &str, named: &HashMap<String, &Part<'_>>) -> Result<St
         };
         let href = attribute(&start, "href").unwrap_or_default();
         let Some(id) = href.strip_prefix("cid:") else { continue };
-        let part = named.get(id).or_else(|| named.get(&percent_decode(id)));
+        let part = named.get(id).or_else(|| named.get(&*percent_encoding::percent_decode_str(id).decode_utf8_lossy()));
         let part = part.ok_or_else(|| incomplete_error("the response refers to an attachment that it does not contain"))?;
         spent += part.head.len() + part.body.len();
         if spent > BODY_LIMIT {
@@ -181,12 +181,6 @@ fn parameter<'a>(content_type: &'a str, name: &str) -> Option<&'a str> {
 /// Strips the angle brackets from a content id. Axis2 writes the same id with and without them.
 fn strip_brackets(id: &str) -> &str {
     id.trim_matches(['<', '>'])
-}
-
-/// Percent-decodes the id in a `cid:` URL. Unlike in form encoding, `+`, `&` and `=` are literal.
-fn percent_decode(id: &str) -> String {
-    let name = id.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-    url::form_urlencoded::parse(name.as_bytes()).map(|(name, _)| name.into_owned()).collect()
 }
 
 fn incomplete_error(message: &str) -> Fault {
