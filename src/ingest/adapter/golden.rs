@@ -14,7 +14,7 @@ use time::macros::datetime;
 
 use super::spec::{AdapterSpec, ObjectSpec};
 use errors::{Code, Fault};
-use formats::{sidecar::SIDECAR_EXTENSIONS, xml};
+use formats::sidecar::SIDECAR_EXTENSIONS;
 use mapping::{MapContext, MapRuntime, Row, output};
 use model::china::keyed_hash::KeyedHash;
 use sources::BadRow;
@@ -169,7 +169,7 @@ fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json]
         Err(_) if accept => vec![Difference { line: 0, expected: None, actual: None }],
         Err(error) => return unreadable(format!("the expected file could not be read: {error} (`--accept` creates it)")),
     };
-    if differences.is_empty() || old.is_ok_and(|text| matches_without_xml_path_errors(spec, object, &text, actual)) {
+    if differences.is_empty() {
         return CaseOutcome::Same;
     }
     if !accept {
@@ -180,14 +180,6 @@ fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json]
         Ok(()) => CaseOutcome::Accepted,
         Err(error) => unreadable(format!("the expected file could not be written: {error}")),
     }
-}
-
-/// Returns whether the output matches once [`xml::PATH`] errors at row 1 are ignored. Expected files from released versions
-/// have no line for an XML document that contains a different list in place of its rows.
-fn matches_without_xml_path_errors(spec: &AdapterSpec, object: &ObjectSpec, text: &str, actual: &[Json]) -> bool {
-    let path_error = fault_line(&Fault::new(xml::PATH, "").at_row(1));
-    let rest: Vec<Json> = actual.iter().filter(|line| **line != path_error).cloned().collect();
-    differences(spec, object, text, &rest).is_ok_and(|found| found.is_empty())
 }
 
 /// Returns the lines that differ. The error is the number of an expected line that is not JSON.
@@ -386,14 +378,12 @@ mod tests {
     }
 
     #[test]
-    fn expected_file_may_omit_the_renamed_list_error() {
+    fn expected_file_must_list_the_renamed_list_error() {
         let (_root, dir) = adapter(&[("ry.a.xml", ""), ("ry.a.expected.ndjson", "")]);
-        for (code, passes) in [(xml::PATH, true), (xml::SYNTAX, false)] {
-            let reject = |_: &AdapterSpec, _: &ObjectSpec, _: &Path| -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
-                let faults = vec![Fault::new(code, "x").at_row(1)];
-                Ok((Vec::new(), vec![BadRow { object: "RY".into(), origin: String::new(), faults, raw: String::new() }]))
-            };
-            assert_eq!(run_golden(&dir, &reject, false).unwrap()[0].passed(), passes);
-        }
+        let reject = |_: &AdapterSpec, _: &ObjectSpec, _: &Path| -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
+            let faults = vec![Fault::new(formats::xml::PATH, "x").at_row(1)];
+            Ok((Vec::new(), vec![BadRow { object: "RY".into(), origin: String::new(), faults, raw: String::new() }]))
+        };
+        assert!(!run_golden(&dir, &reject, false).unwrap()[0].passed());
     }
 }

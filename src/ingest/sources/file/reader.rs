@@ -254,7 +254,7 @@ mod tests {
         assert!(fill(&folder, "A", open, Batch::default(), 1).is_err());
     }
 
-    /// The released version published repeated headers and totals, so a stored position may point at a line that is now skipped.
+    /// A position of format 1 may point at a repeated header or a total, which the reader skips.
     #[test]
     fn resume_continues_after_a_line_that_is_now_skipped() {
         let dir = tempfile::tempdir().unwrap();

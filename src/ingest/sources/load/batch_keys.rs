@@ -110,8 +110,8 @@ impl BatchKeys {
 
     /// Records a row that could not be mapped, so that its earlier records are not deleted.
     pub fn unmapped(&mut self, hash: &KeyedHash, key: &[String], data: &Value) {
-        // Earlier releases used a key as it was spelled, and did not resolve nested fields. Include their ids to find the keys
-        // that they stored.
+        // Row ids of format 1 are hashes of a key as it was spelled, without resolving nested fields. They cannot be converted,
+        // so include those forms to find the stored keys.
         let mut ids = vec![
             id_of(hash, key.iter().map(|column| data.get(column).cloned())),
             id_of(hash, key.iter().map(|column| field(data, column).cloned())),
@@ -287,7 +287,7 @@ mod tests {
         assert_eq!(row_id(&hash, &key, &json!({ "meta.no": 2, "meta": { "no": 1 } })), of(r#"["2"]"#));
         let mut batch_keys = BatchKeys::default();
         batch_keys.unmapped(&hash, &key, &row);
-        assert_eq!(batch_keys.unmapped, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "the ids of earlier releases are included");
+        assert_eq!(batch_keys.unmapped, [of("[null]"), of("[1]"), of(r#"["1"]"#)], "the ids of format 1 are included");
     }
 
     /// Otherwise the row's record would be deleted.

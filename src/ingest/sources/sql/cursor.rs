@@ -56,7 +56,7 @@ pub struct PollState {
     high: Option<i64>,
     /// The lowest watermark that the window still covers. Polls do not go back further.
     floor: Option<i64>,
-    /// The last report of unreadable rows: its date, `/`, and their count or `?`. The previous release stored only the date.
+    /// The last report of unreadable rows: its date, `/`, and their count or `?`. Format 1 has only the date.
     pub checked: String,
     /// The upper bound of the current run of pages, if the object has one.
     pub bound: Option<String>,
@@ -66,9 +66,9 @@ pub struct PollState {
     pub touched: Value,
     rescan: RescanRanges,
     window: DedupWindow,
-    /// The table and column of the watermark. The previous release did not store this.
+    /// The table and column of the watermark. Missing in format 1.
     watermark_column: Option<String>,
-    /// The watermark format and the key columns. The previous release did not store this.
+    /// The watermark format and the key columns. Missing in format 1.
     format: Option<(WatermarkFormat, String)>,
     /// Whether the watermark settings have changed, so that this run only seeks the end without emitting rows.
     pub is_seeking_end: bool,
@@ -235,20 +235,20 @@ impl PollState {
         Some(if kind.is_counter() { high } else { high.min(clock::now().unix_timestamp() * 1000) })
     }
 
-    /// Migrates a position from the previous release, whose window covered only the `configured` overlap, even in the middle of a
+    /// Adapts a position of format 1, whose window covered only the `configured` overlap, even in the middle of a
     /// run.
     ///
     /// It limits the new, wider `overlap` to that range. Earlier rows would be published and counted twice, which would show as a
     /// gap in reconciliation.
     pub fn migrate_overlap(&mut self, kind: WatermarkFormat, configured: i64, overlap: i64) {
         let (Some(reached), Some(newest)) = (self.reached(kind, configured), self.newest(kind)) else { return };
-        let (covered_from, is_previous_release) = (reached.min(newest.saturating_sub(configured)), !self.checked.contains('/'));
-        if is_previous_release && covered_from > newest.saturating_sub(overlap) {
+        let (covered_from, is_format_1) = (reached.min(newest.saturating_sub(configured)), !self.checked.contains('/'));
+        if is_format_1 && covered_from > newest.saturating_sub(overlap) {
             self.floor = self.floor.max(Some(covered_from));
         }
     }
 
-    /// Migrates a position from the previous release, which recorded fractional Unix times as the last whole value or as 0.
+    /// Adapts a position of format 1, which has fractional Unix times as the last whole value or as 0.
     ///
     /// Rows that it has read are not read again, unless the last one is in the future and would hide correctly timestamped
     /// rows.
@@ -466,7 +466,7 @@ mod tests {
         assert_eq!(from(days, minutes, "2017-07-03 09:00:00"), "2017-07-01 09:00:00");
     }
 
-    /// If the released version stopped between two pages, ending that run must not emit two days of rows again.
+    /// If a position of format 1 lies between two pages, ending that run must not emit two days of rows again.
     #[test]
     fn run_from_the_previous_release_rewinds_only_within_its_window() {
         for (checked, expected) in [("2017-07-03", "2017-07-03 08:55:00"), ("2017-07-03/0", "2017-07-01 09:00:00")] {

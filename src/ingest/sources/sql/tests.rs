@@ -202,10 +202,7 @@ async fn failed_count_is_reported_once_a_day_and_blocks_no_row() {
     assert_eq!((first.rows.len(), first.bad.len()), (1, 1));
     let fault = &first.bad[0].faults[0];
     assert!(fault.code == super::UNREADABLE_WATERMARK && fault.message.contains("cannot count"), "{fault}");
-    assert!(
-        super::cursor::PollState::from_position(&first.next).checked.contains('/'),
-        "the position does not have the released version's format"
-    );
+    assert!(super::cursor::PollState::from_position(&first.next).checked.contains('/'), "the position is not in format 1");
 
     // A second count would report this row.
     sqlx::raw_sql("UPDATE t SET ID = 2 WHERE T IS NULL").execute(&mut database).await.unwrap();

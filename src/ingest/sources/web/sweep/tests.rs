@@ -145,7 +145,7 @@ async fn a_far_future_row_does_not_advance_the_position() {
         (sweep(true, Stamped(vec!["2017-07-03 09:00:00", "2972-07-03 09:00:00"])), Position::default());
     assert_eq!(poll(&mut sweep, &mut position).await, (2, true));
     assert_eq!(position.0["since"], "2017-07-03 09:00:00");
-    // An earlier release could store this value.
+    // A position of format 1 may have this value.
     position.0["high"] = json!(i64::MAX / 2);
     sweep.pages.0 = vec!["2017-07-03 09:30:00"];
     assert_eq!(poll(&mut sweep, &mut position).await, (1, true));
