@@ -175,7 +175,7 @@ impl Mapping {
             SourceContext { store: Store::open("sqlite::memory:").await?, inbox: config.inbox(), env: config.env.clone() };
         let sources = sources::open(&spec.slug, &spec.source, &objects, &context).map_err(Faults)?;
         for (object, (name, mut source)) in wanted.iter().zip(sources) {
-            match tokio::time::timeout(SAMPLE_TIMEOUT, source.glance(limit)).await {
+            match tokio::time::timeout(SAMPLE_TIMEOUT, source.preview(limit)).await {
                 Ok(Ok(batch)) => {
                     batch.rows.iter().for_each(|row| self.row(object, row));
                     batch.bad.iter().for_each(|bad| self.report_errors(&bad.faults));

@@ -4,7 +4,6 @@
 //! ordered with new changes to the same object, and the router drops it if a newer version has arrived.
 
 mod foreign;
-mod in_flight;
 pub mod rekey;
 pub mod repository;
 mod sender;

@@ -7,25 +7,24 @@ use std::{
     time::{Duration, Instant},
 };
 
+use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    BackfillJob, BackfillRequest, backfill_event, copies,
-    in_flight::{InFlightBatch, step_while_waiting},
-    rekey,
+    BackfillJob, BackfillRequest, backfill_event, copies, rekey,
     repository::{self, JobState, JobStep},
-    throttle::{IDLE_BATCH, JobProgress, RecordBuffer},
+    throttle::{IDLE_BATCH, InFlightBatch, JobProgress, RecordBuffer},
 };
 use bus::{Bus, Confirm, Message};
 use db::{
     Error, Store,
     process::{self, Process},
 };
-use ledger::source_counts;
+use ledger::{books, source_counts};
 use model::{
     agreements::Agreements,
     clock,
-    event::{BACKFILL, Event},
+    event::{BACKFILL, Event, Occurrence},
 };
 use settings::{BusKind, keys::Keys};
 use versions::{latest, subjects};
@@ -39,6 +38,13 @@ const COMPACT_EVERY: u32 = 600;
 const LIVE_TRAFFIC_WINDOW: Duration = Duration::from_secs(10);
 /// Lease time in milliseconds: how long a job belongs to the process that last advanced it.
 const LEASE_MS: i64 = 5_000;
+/// How long other jobs wait for a job whose batch makes no progress.
+const STALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Maximum number of times a batch is republished. A message that a router cannot read is recorded under another id, so it
+/// would otherwise be missed forever.
+const MAX_RESENDS: u8 = 3;
+/// Maximum age, in milliseconds, of the queue depths used to judge a stalled batch.
+const MAX_DEPTH_AGE_MS: i64 = 3_000;
 
 /// The background task that publishes the records of open backfill jobs.
 pub struct BackfillSender {
@@ -53,7 +59,7 @@ pub struct BackfillSender {
 
 /// The result of one step of a backfill job.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum StepOutcome {
+enum StepOutcome {
     /// The next step can run immediately.
     Continue,
     /// The last batch is still in flight.
@@ -64,7 +70,11 @@ pub(super) enum StepOutcome {
 
 impl BackfillSender {
     /// Runs until cancelled.
-    pub async fn run(self, cancel: CancellationToken) {
+    pub fn run(self, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(self.run_loop(cancel))
+    }
+
+    async fn run_loop(self, cancel: CancellationToken) {
         let (mut idle_polls, mut progress_by_job) = (0_u32, BTreeMap::new());
         while !cancel.is_cancelled() {
             let step = self.step_oldest_job(&mut progress_by_job).await.unwrap_or_else(|error| {
@@ -264,7 +274,7 @@ impl BackfillSender {
 
     /// Saves the job's new position and counts. Returns false if another process advanced it first, in which case the router
     /// deduplicates the repeated records. A stopped job stays stopped.
-    pub(super) async fn advance(&self, job: &BackfillJob, step: &JobStep) -> Result<bool, Error> {
+    async fn advance(&self, job: &BackfillJob, step: &JobStep) -> Result<bool, Error> {
         let mut tx = self.store.begin().await?;
         let moved = repository::advance(&mut tx, job, step).await?;
         if moved {
@@ -273,6 +283,59 @@ impl BackfillSender {
         tx.commit().await?;
         Ok(moved)
     }
+
+    /// Advances the job once the routers have processed the batch. If the batch is dropped here, it is read again from the
+    /// job's saved position.
+    async fn await_routing(&self, batch: InFlightBatch, progress: &mut JobProgress) -> Result<StepOutcome, Error> {
+        if !batch.sent.is_empty() && !crate::foreign::ledger::are_all_routed(&self.store, &batch.sent).await? {
+            let step = step_while_waiting(batch.began);
+            if step == StepOutcome::Busy || !self.are_queues_empty().await? {
+                progress.unrouted = Some(batch);
+                return Ok(step);
+            }
+            if progress.resends < MAX_RESENDS {
+                tracing::warn!(partner = %batch.job.partner, "backfill records are missing from all queues, sending them again");
+                progress.resends += 1;
+                return Ok(StepOutcome::Continue);
+            }
+            tracing::warn!(partner = %batch.job.partner, "backfill records never arrived, the job continues and will end as stopped");
+            repository::record_gap(&self.store, &batch.job.id).await?;
+        }
+        if !rekey::unmoved_objects(&self.store, &batch.job.partner, &batch.moving).await?.is_empty() {
+            tracing::warn!(partner = %batch.job.partner, "some records did not move to opaque keys; the move will end as stopped");
+            repository::record_gap(&self.store, &batch.job.id).await?;
+        }
+        let advanced = self.count(&batch).await?;
+        progress.resends = 0;
+        progress.own_position = advanced.then_some(batch.buffer.resume_position());
+        progress.buffer = advanced.then_some(batch.buffer);
+        progress.undelivered = (!batch.sent.is_empty()).then_some((batch.began, batch.sent));
+        Ok(StepOutcome::Continue)
+    }
+
+    /// Returns whether recent queue depths show empty queues. Stale depths count as not empty, because a broker too busy to
+    /// report them needs no more records.
+    async fn are_queues_empty(&self) -> Result<bool, Error> {
+        let is_reported = crate::foreign::db::has_record_queue_report(&self.store, clock::millis() - MAX_DEPTH_AGE_MS).await?;
+        Ok(is_reported && books::waiting(&self.store).await? == 0)
+    }
+
+    /// Adds a batch to the job's progress. Returns false if another process has advanced the job in the meantime.
+    async fn count(&self, batch: &InFlightBatch) -> Result<bool, Error> {
+        let [seen, sent] = [batch.scanned, batch.sent.len()].map(|records| i64::try_from(records).unwrap_or(i64::MAX));
+        let (pack, slot) = batch.buffer.resume_position();
+        self.advance(&batch.job, &JobStep { pack, slot, seen, sent, state: JobState::Open }).await
+    }
+
+    /// Returns whether all these records were delivered or dead-lettered.
+    async fn are_settled(&self, sent: &[Occurrence]) -> Result<bool, Error> {
+        Ok(sent.is_empty() || crate::foreign::ledger::are_all_settled(&self.store, sent).await?)
+    }
+}
+
+/// Returns `Busy` while a job has waited less than [`STALL_TIMEOUT`] for its batch, and then `Idle`, so that other jobs can run.
+fn step_while_waiting(since: Instant) -> StepOutcome {
+    if since.elapsed() < STALL_TIMEOUT { StepOutcome::Busy } else { StepOutcome::Idle }
 }
 
 #[cfg(test)]
@@ -280,12 +343,9 @@ mod tests {
     use std::path::Path;
 
     use bus::embedded::EmbeddedBus;
-    use model::{agreements::keys::AgreementKeys, event::Occurrence};
+    use model::agreements::keys::AgreementKeys;
 
-    use super::{
-        super::in_flight::{MAX_RESENDS, STALL_TIMEOUT},
-        *,
-    };
+    use super::*;
     use crate::repository::COLUMNS;
 
     /// Builds a sender with one partner, `office`, which has an expired, a current and a future agreement.

@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use super::{BackfillJob, in_flight::InFlightBatch};
+use super::BackfillJob;
 use db::{Error, Store};
 use model::event::{Event, Occurrence};
 use settings::keys::Keys;
@@ -64,6 +64,21 @@ impl RecordBuffer {
             None => (self.last, 0),
         }
     }
+}
+
+/// A backfill batch that is published but not yet counted in the job's progress. A queue may be purged, so the job advances only
+/// after the routers have recorded the whole batch. Until then, any process that continues the job can republish it.
+pub(super) struct InFlightBatch {
+    /// The job as it was before this batch.
+    pub(super) job: BackfillJob,
+    /// The buffered records that follow this batch.
+    pub(super) buffer: RecordBuffer,
+    /// The number of latest versions scanned. `sent` lists those that were published.
+    pub(super) scanned: usize,
+    pub(super) sent: Vec<Occurrence>,
+    /// The ids of the objects that this batch moves to opaque keys.
+    pub(super) moving: Vec<String>,
+    pub(super) began: Instant,
 }
 
 /// This process's in-memory progress and batch size for one backfill job.

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 
 use super::{
     finalize_load,
@@ -53,9 +53,9 @@ pub struct Poller {
 
 impl Poller {
     /// Polls until cancelled. A failing system is retried with exponential backoff and does not affect other systems.
-    pub async fn run(self) {
+    pub fn run(self) -> BoxFuture<'static, ()> {
         let rejections = login_backoff::RejectionStore::new(&self.shared.store, &self.shared.keys, self.spec.slug.as_str());
-        rejections.scope(Box::pin(self.poll_loop())).await;
+        Box::pin(rejections.scope(Box::pin(self.poll_loop())))
     }
 
     async fn poll_loop(mut self) {
@@ -95,7 +95,7 @@ impl Poller {
     async fn record_poll_result(&mut self, status: &mut PollStatusWriter, mut failed: Option<String>) {
         let system = &self.spec.slug;
         for (object, source) in &mut self.objects {
-            let Some(fault) = source.passed_over() else { continue };
+            let Some(fault) = source.take_skip_reason() else { continue };
             tracing::warn!(%system, object = object.as_str(), reason = %fault, "some of the source's data was skipped");
             record::source_failed(system);
             failed.get_or_insert_with(|| format!("{object}: {fault}"));
@@ -207,7 +207,7 @@ impl Poller {
                 if let Err(failure) = drained {
                     let (reason, blocks_others) = match failure {
                         PollFailure::Store(reason) => (reason, true),
-                        PollFailure::Source(error) => (error.to_string(), source.keeps_turn(&error)),
+                        PollFailure::Source(error) => (error.to_string(), source.blocks_later_objects(&error)),
                     };
                     if blocks_others {
                         blocked.extend_from_slice(datasets);
@@ -216,7 +216,7 @@ impl Poller {
                     record::source_failed(&self.spec.slug);
                     failed = Some(format!("{object}: {reason}"));
                 }
-                let Some(awaited) = source.gave_way() else { continue };
+                let Some(awaited) = source.take_yielded_to() else { continue };
                 let first = self.objects.iter().position(|(name, _)| *name == awaited).unwrap_or(at);
                 due.retain(|other| *other != first);
                 due.extend([at, first]);

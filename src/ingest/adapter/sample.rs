@@ -133,7 +133,7 @@ fn read_from(
             }),
         });
     }
-    Ok(RowCounts { skipped: rows.passed_over(), hidden: rows.hidden() })
+    Ok(RowCounts { skipped: rows.skipped_rows(), hidden: rows.hidden() })
 }
 
 /// Opens a row reader on a sample, which is either a SOAP response or a file in one of the formats.

@@ -128,7 +128,7 @@ pub trait RowReader: Send {
     }
 
     /// Returns the number of skipped non-data rows, such as totals and remarks. Valid once the stream has ended.
-    fn passed_over(&self) -> u64 {
+    fn skipped_rows(&self) -> u64 {
         0
     }
 

@@ -2,12 +2,20 @@
 
 use serde::Deserialize;
 
-use super::csv::header::{MAX_HEADER_ERRORS, is_name};
 use errors::{Code, Fault, nearest};
+
+/// Maximum number of header errors reported. A badly formed header could otherwise give one error per field.
+pub(crate) const MAX_HEADER_ERRORS: usize = 20;
 
 /// The hint for a column that the mapping script reads and the source lacks.
 pub const MISSING_COLUMN_HINT: &str =
     "restore the column or correct the mapping script. Test for an optional column with `exists(.NAME)`";
+
+/// Returns whether a string could be a column name. Dates, numbers and filled-in `label: value` cells cannot.
+pub(crate) fn is_name(text: &str) -> bool {
+    let letters = text.chars().filter(|c| c.is_alphabetic()).count();
+    letters > 0 && letters >= text.chars().filter(char::is_ascii_digit).count() && !text.contains([':', '：'])
+}
 
 /// The columns that a file must have. Each item lists alternatives, of which one is enough.
 #[derive(Debug, Clone, Default, Deserialize)]

@@ -21,6 +21,7 @@ pub mod http_push;
 pub mod live;
 pub mod load;
 pub mod login_backoff;
+mod object_sample;
 pub mod repository;
 mod row_fingerprints;
 pub mod secrets;
@@ -72,7 +73,7 @@ pub trait Source: Send {
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, Error>;
 
     /// Reads up to `max` rows from the beginning, as a preview.
-    async fn glance(&mut self, max: usize) -> Result<Batch, Error> {
+    async fn preview(&mut self, max: usize) -> Result<Batch, Error> {
         self.read(&Position::default(), max).await
     }
 
@@ -90,7 +91,7 @@ pub trait Source: Send {
     }
 
     /// Returns a row's watermark in milliseconds or counter units, if the source is polled by watermark.
-    fn place(&self, row: &Row) -> Option<i64> {
+    fn watermark_of(&self, row: &Row) -> Option<i64> {
         let _ = row;
         None
     }
@@ -111,29 +112,29 @@ pub trait Source: Send {
     fn release_memory(&mut self) {}
 
     /// Called after the reread that the last batch requested has been stored.
-    fn ordered(&mut self) {}
+    fn reread_requested(&mut self) {}
 
     /// For a [reread](open_for_reread) source: moves files unknown to the database back to the regular poll. It yields no rows
     /// and is idempotent.
-    async fn put_back(&mut self) -> Result<(), Error> {
+    async fn requeue_unknown_files(&mut self) -> Result<(), Error> {
         Ok(())
     }
 
     /// Returns whether later objects with the same datasets must wait for this one after `error`.
-    fn keeps_turn(&self, error: &Error) -> bool {
+    fn blocks_later_objects(&self, error: &Error) -> bool {
         let _ = error;
         false
     }
 
     /// Returns and clears the reason why data was skipped since the last call. An earlier retry would not help, so an
     /// operator has to act.
-    fn passed_over(&mut self) -> Option<Fault> {
+    fn take_skip_reason(&mut self) -> Option<Fault> {
         None
     }
 
     /// Returns and clears the name of the object that this source has yielded to. That object is read first, and this source
     /// then continues.
-    fn gave_way(&mut self) -> Option<String> {
+    fn take_yielded_to(&mut self) -> Option<String> {
         None
     }
 

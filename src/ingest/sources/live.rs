@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::Value;
 use url::{Url, form_urlencoded};
 
+pub use super::object_sample::{ObjectSample, SampleRows};
 use super::{http_pull, secrets, sql, web::client::parse_http_url};
 use errors::Fault;
 
@@ -36,27 +36,6 @@ pub struct SourceSample {
     /// The names of the variables that replace passwords and tokens typed into the URL.
     pub variables: Vec<String>,
     pub objects: Vec<ObjectSample>,
-}
-
-/// A sample of one table or one API response.
-#[derive(Debug)]
-pub struct ObjectSample {
-    pub name: String,
-    /// The object options that could be inferred.
-    pub options: toml::Table,
-    /// The primary key columns, if the database reports them.
-    pub key: Vec<String>,
-    /// A column that the database itself increments on every change of a row.
-    pub version: Option<String>,
-    pub rows: SampleRows,
-}
-
-#[derive(Debug)]
-pub enum SampleRows {
-    /// The column names in order, and the rows as the mapping script would get them.
-    Table(Vec<String>, Vec<Value>),
-    /// A raw response that contains the rows.
-    Document(Vec<u8>),
 }
 
 /// Returns whether a string is the URL of a source and not a file name.

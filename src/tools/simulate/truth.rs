@@ -227,7 +227,7 @@ impl GroundTruth {
     ///
     /// # Errors
     /// The ground truth cannot be written.
-    pub fn handover(&mut self, (system, key): (&str, &str), (origin, number): (&str, &str), link: &str) -> Result<(), Error> {
+    pub fn handover(&mut self, system: &str, key: &str, origin: &str, number: &str, link: &str) -> Result<(), Error> {
         self.handovers.write_record([system, key, origin, number, link]).map_err(|error| self.write_error(error))
     }
 

@@ -279,7 +279,7 @@ async fn row_that_reverts_within_one_tick_is_delivered() {
         since,
         "the request is repeated until it is confirmed as stored"
     );
-    polled.ordered();
+    polled.reread_requested();
     assert!(since.is_some() && polled.read(&position, 10).await.unwrap().reread_from.is_none());
     fixture.request_reread(RereadRequest { since, ..RereadRequest::default() }).await.unwrap();
     fixture.run().await;

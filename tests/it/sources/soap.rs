@@ -246,8 +246,8 @@ async fn server_fault_causes_backoff_until_a_secret_has_worked() {
     fill(&service, 1);
     let mut soap = fixture.open(&format!("{source}\ntoken = 'x'"), QUERY).unwrap();
     *service.scripted.lock().unwrap() = vec![(500, fault("Server"))];
-    assert!(soap.glance(1).await.is_err());
-    soap.glance(1).await.unwrap();
+    assert!(soap.preview(1).await.is_err());
+    soap.preview(1).await.unwrap();
     *service.scripted.lock().unwrap() = vec![(500, fault("Server"))];
     assert_eq!(soap.read(&Position::default(), 9).await.unwrap().rows.len(), 1);
 }

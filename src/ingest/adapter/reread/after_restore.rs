@@ -39,7 +39,7 @@ async fn try_requeue(spec: &AdapterSpec, context: &SourceContext) -> Result<(), 
         sources::open_for_reread(&spec.slug, &spec.source, &options_of(spec), context, &sources::RereadScope::default())
             .map_err(|faults| Faults(faults).to_string())?;
     for (_, mut source) in sources {
-        source.put_back().await.map_err(|error| error.to_string())?;
+        source.requeue_unknown_files().await.map_err(|error| error.to_string())?;
     }
     Ok(())
 }

@@ -6,6 +6,7 @@
 
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
+use futures_util::future::BoxFuture;
 use rustc_hash::FxHasher;
 
 use super::{
@@ -90,7 +91,11 @@ pub(crate) async fn record_below_total(store: &Store, system: &str, object: &str
 }
 
 /// Audits a system every night until cancelled. The audit runs alongside normal polling and changes no records.
-pub async fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContext) {
+pub fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContext) -> BoxFuture<'static, ()> {
+    Box::pin(nightly_loop(dir, context, shared))
+}
+
+async fn nightly_loop(dir: PathBuf, context: SourceContext, shared: AdapterContext) {
     let Some(slug) = dir.file_name().map(|name| name.to_string_lossy().into_owned()) else { return };
     loop {
         clock::pause(until_next(&slug), &shared.cancel).await;

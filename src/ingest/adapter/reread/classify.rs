@@ -68,7 +68,7 @@ pub struct RereadContext {
 }
 
 /// Chooses the action for a record by comparing it with the latest version of its object.
-pub fn classify(last: Option<&LatestVersion>, (sequence, content_key): (i64, &str), context: RereadContext) -> RereadAction {
+pub fn classify(last: Option<&LatestVersion>, sequence: i64, content_key: &str, context: RereadContext) -> RereadAction {
     let if_stale = if context.replaces_dead_letter { RereadAction::PublishLate } else { RereadAction::Skip };
     let if_newer = if context.has_arrived && !context.replaces_dead_letter { RereadAction::Skip } else { RereadAction::Publish };
     let Some(last) = last else { return if_newer };
@@ -170,7 +170,7 @@ mod tests {
                 RereadAction::Skip,
             ),
         ] {
-            assert_eq!(classify(last.as_ref(), (5, "a"), context), expected, "{last:?} {context:?}");
+            assert_eq!(classify(last.as_ref(), 5, "a", context), expected, "{last:?} {context:?}");
         }
     }
 }

@@ -108,7 +108,7 @@ async fn scan_object(
         let reached = *reached.get_or_insert_with(|| source.reached(poll_position).unwrap_or(i64::MIN));
         let missed = |item: &Item| {
             let row = &batch.rows[item.row];
-            missed_updates.check(&reader.spec, item, row, source.place(row)?, reached)
+            missed_updates.check(&reader.spec, item, row, source.watermark_of(row)?, reached)
         };
         parts.missing.extend(parts.items.iter().filter_map(missed));
         report.rows += (batch.rows.len() + batch.bad.len()) as u64;

@@ -234,7 +234,7 @@ impl Reader {
         };
         item.action = match prior.has_arrived(event.occurrence.as_str()) {
             true => RereadAction::AlreadyPublished,
-            false => classify(last, (event.sequence, &event.content_key()), context),
+            false => classify(last, event.sequence, &event.content_key(), context),
         };
         item.repeats = last.is_some_and(|last| last.is_repeated_by(event) && last.sequence <= event.sequence);
         item.differs = match last.filter(|last| !last.is_repeated_by(event)) {

@@ -27,7 +27,7 @@ pub(super) async fn persist_flags(
         let request = RereadRequest { object: Some(object.to_owned()), since, ..RereadRequest::default() };
         let result = job::request_reread(&shared.store, &shared.keys, spec, &request, "the hub").await;
         result.map_err(|fault| PollFailure::Store(fault.to_string()))?;
-        source.ordered();
+        source.reread_requested();
     }
     if batch.is_below_total {
         audit::record_below_total(&shared.store, spec.slug.as_str(), object).await?;

@@ -1,5 +1,6 @@
 //! Finds the CSV header: the first record with all of the adapter's columns. It may follow title lines and span two lines.
 
+use crate::required::{MAX_HEADER_ERRORS, is_name};
 use std::collections::HashSet;
 
 use super::{
@@ -10,8 +11,6 @@ use crate::{EMPTY, charset::CharsetDetector, options, read_failed_error};
 use errors::Fault;
 use model::china::text::nfkc;
 
-/// Maximum number of header errors reported. A badly formed header could otherwise give one error per field.
-pub const MAX_HEADER_ERRORS: usize = 20;
 /// Maximum number of lines above the header, such as titles and the author's name.
 const MAX_TITLE_LINES: usize = 30;
 /// Delimiters to try if the configured one does not yield the header.
@@ -125,8 +124,3 @@ pub fn merge_header_lines(above: &[String], names: &[String]) -> Vec<String> {
     names.iter().enumerate().map(name).collect()
 }
 
-/// Returns whether a string could be a column name. Dates, numbers and filled-in `label: value` cells cannot.
-pub fn is_name(text: &str) -> bool {
-    let letters = text.chars().filter(|c| c.is_alphabetic()).count();
-    letters > 0 && letters >= text.chars().filter(char::is_ascii_digit).count() && !text.contains([':', '：'])
-}

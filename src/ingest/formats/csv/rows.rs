@@ -73,7 +73,7 @@ impl RowReader for Rows<'_> {
         }
     }
 
-    fn passed_over(&self) -> u64 {
+    fn skipped_rows(&self) -> u64 {
         self.skipped
     }
 }

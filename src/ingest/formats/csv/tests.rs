@@ -4,7 +4,8 @@ use encoding_rs::GB18030;
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
 
-use super::{header::MAX_HEADER_ERRORS, *};
+use super::*;
+use crate::required::MAX_HEADER_ERRORS;
 use crate::{EMPTY, ENCODING, NUL, ROW_TOO_LONG};
 
 pub(super) fn csv(options: &str) -> Csv {

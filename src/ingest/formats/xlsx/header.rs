@@ -4,10 +4,7 @@
 use calamine::{Cell, DataRef};
 
 use super::{HEADER, WorkbookOptions};
-use crate::{
-    csv::{self, header::is_name},
-    options,
-};
+use crate::{csv, options, required::is_name};
 use errors::Fault;
 use model::china::text::nfkc;
 

@@ -98,7 +98,7 @@ impl<'a> SheetReader<'a> {
         if let Some(names) =
             header::repeated_header(self.plan, cells).filter(|names| self.is_header(names) && self.has_moved(names))
         {
-            out.counts.passed_over += 1;
+            out.counts.skipped_rows += 1;
             return self.set_header(header::require_unique(self.plan, number, names)?, out);
         }
         let Some((row, faults)) = self.decode_row(number, cells, fault) else { return Ok(()) };

@@ -354,7 +354,7 @@ fn centres(below: &[[&str; 5]]) -> (Vec<Result<String, u64>>, u64) {
             })
         })
         .collect();
-    (found, rows.passed_over())
+    (found, rows.skipped_rows())
 }
 
 /// Neither `全县合计` nor the form author's phone number may become a welfare centre.

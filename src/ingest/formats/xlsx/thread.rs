@@ -30,7 +30,7 @@ enum Message {
 #[derive(Default, Clone, Copy)]
 pub struct RowCounts {
     /// Skipped rows that are not records, such as totals and remarks.
-    pub passed_over: u64,
+    pub skipped_rows: u64,
     /// Rows below the header that have a value and are hidden.
     pub hidden: u64,
 }
@@ -145,8 +145,8 @@ impl RowReader for Rows {
         }
     }
 
-    fn passed_over(&self) -> u64 {
-        self.counts.passed_over
+    fn skipped_rows(&self) -> u64 {
+        self.counts.skipped_rows
     }
 
     fn hidden(&self) -> u64 {

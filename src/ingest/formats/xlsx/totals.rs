@@ -81,7 +81,7 @@ impl RowClassifier {
             RowClass::Total => {
                 self.records[1] = 0;
                 self.columns.iter_mut().for_each(|column| column.sums[1] = 0.0);
-                out.counts.passed_over += 1;
+                out.counts.skipped_rows += 1;
                 Ok(())
             }
             RowClass::Undecided => {
@@ -211,7 +211,7 @@ impl RowClassifier {
         for row in std::mem::take(&mut self.undecided) {
             let texts = self.texts(&row);
             if has_total_label(&texts) || at_end && is_footer(&texts) {
-                out.counts.passed_over += 1;
+                out.counts.skipped_rows += 1;
                 continue;
             }
             let fault = Fault::new(NO_RECORD, "the row has no key and lacks most of the values that the other rows have");

@@ -4,15 +4,11 @@
 //! A day's full file is read before its deltas. This is correct whenever it was written, since deltas that it already
 //! includes only repeat the same values.
 
-use super::{DropFolder, Error, FileSource, STEP_TIMEOUT, SftpFetcher, blocking, name};
+use super::{
+    DropFolder, Error, FileSource, STEP_TIMEOUT, SftpFetcher, blocking,
+    name::{FileOrderKey, order_key},
+};
 use crate::load::LoadConfig;
-
-/// The sort key of a file: its date, and whether it is a delta.
-type FileOrderKey = (String, bool);
-
-pub(super) fn order_key(loads: &LoadConfig, file: &str) -> Option<FileOrderKey> {
-    Some((name::date_in_name(file)?, !loads.is_full(file)))
-}
 
 /// A waiting file that belongs to another object.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]

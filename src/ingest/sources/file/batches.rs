@@ -61,11 +61,11 @@ impl Source for FileSource {
 
     /// Makes later objects wait on the same errors as this object's later files: an unavailable source, but not a broken file
     /// or a rejection by the server.
-    fn keeps_turn(&self, error: &Error) -> bool {
+    fn blocks_later_objects(&self, error: &Error) -> bool {
         matches!(error, Error::Unreachable(_)) && !self.retries.all_skipped
     }
 
-    fn passed_over(&mut self) -> Option<Fault> {
+    fn take_skip_reason(&mut self) -> Option<Fault> {
         let is_stalled = std::mem::take(&mut self.has_stalled_writer);
         if self.waiting.is_empty() && std::mem::take(&mut self.has_denied_file) {
             let fault = Fault::new(FOLDER, "the hub's user has no permission to read a file in the drop folder");
@@ -74,7 +74,7 @@ impl Source for FileSource {
         is_stalled.then(still_open_error)
     }
 
-    fn gave_way(&mut self) -> Option<String> {
+    fn take_yielded_to(&mut self) -> Option<String> {
         self.siblings.yielded_to.take()
     }
 

@@ -5,6 +5,8 @@
 
 use std::{cmp::Ordering, collections::BTreeSet};
 
+use crate::load::LoadConfig;
+
 /// Returns the numbers in `name` if they give another date or division than `first`, the first name of the same content.
 /// Returns `None` for a mere copy.
 pub(super) fn distinguishing_numbers(name: &str, first: &str) -> Option<String> {
@@ -133,6 +135,14 @@ fn long_numbers(name: &str) -> Vec<String> {
     numbers.push(number);
     numbers.retain(|number| number.len() >= 6);
     numbers
+}
+
+/// The sort key of a file: its date, and whether it is a delta.
+pub(super) type FileOrderKey = (String, bool);
+
+/// Returns the sort key of a file, or `None` if its name has no date.
+pub(super) fn order_key(loads: &LoadConfig, file: &str) -> Option<FileOrderKey> {
+    Some((date_in_name(file)?, !loads.is_full(file)))
 }
 
 #[cfg(test)]

@@ -114,7 +114,7 @@ pub fn fill(
             }
             None => {
                 open.state.stage = FileStage::Read;
-                batch.skipped_rows += open.rows.passed_over();
+                batch.skipped_rows += open.rows.skipped_rows();
                 batch.seem_renamed += u64::from(open.rows.seems_renamed());
                 batch.next = open.state.position();
                 return Ok((batch, None));

@@ -285,7 +285,7 @@ impl Source for FileRereader {
 
     /// Moves archived files that the database does not know back to the drop folder. Only files with unknown names are
     /// opened, because new files wait meanwhile and the archive may be large.
-    async fn put_back(&mut self) -> Result<(), Error> {
+    async fn requeue_unknown_files(&mut self) -> Result<(), Error> {
         let (mut entries, read_times) = self.list_stored_files().await?;
         entries.retain(|entry| entry.folder == DONE && read_times.time_by_name(&entry.name).is_none());
         entries.sort();

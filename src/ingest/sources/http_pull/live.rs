@@ -6,7 +6,7 @@ use url::{Url, form_urlencoded};
 
 use crate::{
     Error,
-    live::{ObjectSample, SampleRows},
+    object_sample::{ObjectSample, SampleRows},
     web::client::{AuthHeader, Client, ClientAuth, HttpRequest, ResponseOutcome, RetryingClient, too_large},
 };
 use errors::Fault;

@@ -22,6 +22,7 @@ use super::{
     },
 };
 use crate::load::{self, LoadConfig};
+pub use crate::web::status::RETURN_CODE;
 use errors::{Code, Fault};
 use formats::{BadRow, DecodedRow, options};
 use model::event::System;
@@ -42,8 +43,6 @@ use service::SoapPages;
 
 /// The service answered with a SOAP fault.
 pub const SOAP_FAULT: Code = Code::new(3460);
-/// The service returned a code that does not mean success.
-pub const RETURN_CODE: Code = Code::new(3461);
 /// The response is not a SOAP envelope, or has no content where the adapter expects it.
 pub const SHAPE: Code = Code::new(3462);
 /// The response lacks a value or attachment that it refers to, or its MIME parts are truncated.

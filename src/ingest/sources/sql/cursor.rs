@@ -162,6 +162,11 @@ impl PollState {
         }
     }
 
+    /// Returns where the next page starts.
+    pub fn page_start(&self) -> super::query::PageStart<'_> {
+        super::query::PageStart { cursor: &self.cursor, has_many_ties: self.has_many_ties() }
+    }
+
     /// Returns whether more rows share the cursor's watermark than the window can hold.
     pub fn has_many_ties(&self) -> bool {
         self.ties > CAPACITY

@@ -57,8 +57,7 @@ impl SqlSource {
         max: usize,
     ) -> Result<bool, Error> {
         let keys = table.clone().retain_columns(&self.key, std::slice::from_ref(&self.watermark))?;
-        let (watermark, after) =
-            ((self.watermark.as_str(), self.has_text_times(table)), state.remaining_after.take().unwrap_or_default());
+        let (watermark, after) = (self.watermark_column(table), state.remaining_after.take().unwrap_or_default());
         let query = query::remaining_rows(&keys, watermark, &self.key, &state.cursor, &after, max);
         let result = self.connection.fetch(query, keys.columns.len()).await?;
         let full = result.rows.len() >= max || !result.complete;

@@ -3,7 +3,7 @@
 use super::{Options, TABLE, catalogue, check_name, connection::Connection, query};
 use crate::{
     Error,
-    live::{ObjectSample, SampleRows},
+    object_sample::{ObjectSample, SampleRows},
     source_options,
 };
 use errors::Fault;

@@ -83,22 +83,22 @@ impl Table {
     pub async fn page(
         &self,
         connection: &Connection,
-        (watermark, texts): (&str, bool),
+        watermark: query::WatermarkColumn<'_>,
         key: &[String],
-        (cursor, has_many_ties): (&Cursor, bool),
+        start: query::PageStart<'_>,
         upper: Option<&str>,
         limit: usize,
     ) -> Result<(Vec<RowData>, bool), Error> {
         let mut table = Cow::Borrowed(self);
         loop {
-            let page = query::page_prefixes(&table, (watermark, texts), key, (cursor, has_many_ties), upper, limit);
+            let page = query::page_prefixes(&table, watermark, key, start, upper, limit);
             let result = connection.fetch_page(page, self.columns.len(), limit).await?;
             let full = result.rows.len() >= limit || !result.complete;
             let rows = self.rows(result.rows);
-            if !table.order.may_skip(cursor, &rows, watermark) {
+            if !table.order.may_skip(start.cursor, &rows, watermark.name) {
                 return Ok((rows, full));
             }
-            table.to_mut().order.padded = Some(watermark.to_owned());
+            table.to_mut().order.padded = Some(watermark.name.to_owned());
         }
     }
 
@@ -277,7 +277,7 @@ mod tests {
             let table =
                 Table { dialect: Dialect::Generic, numbered: false, name: "t".into(), columns: Vec::new(), folded: false, order };
             let cursor = Cursor::After("7".into(), vec![query::NULL.into()]);
-            let page = query::page(&table, ("T", false), &["K".into()], &cursor, None, 10);
+            let page = query::page(&table, query::WatermarkColumn::plain("T"), &["K".into()], &cursor, None, 10);
             assert!(page.sql.contains(expected), "{}", page.sql);
         }
     }

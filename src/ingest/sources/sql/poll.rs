@@ -68,6 +68,11 @@ impl SqlSource {
         if self.kind.is_counter() { None } else { self.kind.format_units(tomorrow, "") }
     }
 
+    /// Returns the column by which `table` is polled.
+    pub(super) fn watermark_column(&self, table: &Table) -> super::query::WatermarkColumn<'_> {
+        super::query::WatermarkColumn { name: &self.watermark, has_text_times: self.has_text_times(table) }
+    }
+
     /// Returns whether the watermark is a timestamp that the database compares as text.
     pub(super) fn has_text_times(&self, table: &Table) -> bool {
         self.kind == WatermarkFormat::Timestamp && table.is_text(&self.watermark)
@@ -175,8 +180,8 @@ impl SqlSource {
         batch: &mut Batch,
         max: usize,
     ) -> Result<bool, Error> {
-        let (watermark, upper) = ((self.watermark.as_str(), self.has_text_times(table)), self.upper(state));
-        let from = (&state.cursor, state.has_many_ties());
+        let (watermark, upper) = (self.watermark_column(table), self.upper(state));
+        let from = state.page_start();
         let (mut rows, full) = table.page(&self.connection, watermark, &self.key, from, upper.as_deref(), max + 1).await?;
         if full {
             let next = self.trim_trailing_ties(&mut rows, state, batch);
@@ -222,7 +227,7 @@ impl Source for SqlSource {
         self.is_list = true;
     }
 
-    fn ordered(&mut self) {
+    fn reread_requested(&mut self) {
         self.fingerprints.pending_reread = None;
     }
 
@@ -230,7 +235,7 @@ impl Source for SqlSource {
         PollState::since(self.kind, since, poll_position)
     }
 
-    fn place(&self, row: &Row) -> Option<i64> {
+    fn watermark_of(&self, row: &Row) -> Option<i64> {
         self.kind.parse_units(row.data.text(&self.watermark)?)
     }
 

@@ -30,10 +30,33 @@ pub const NULL: &str = "\u{fffe}";
 /// The condition that matches text timestamps whose string order is chronological (`yyyy-mm-dd…`).
 const ORDERABLE_TIME: &str = "LIKE '____-__-__%'";
 
-/// Builds the query for one page, ordered by watermark and key. With `texts`, only orderable text timestamps are included.
+/// The column by which a table is polled.
+#[derive(Clone, Copy)]
+pub struct WatermarkColumn<'a> {
+    pub name: &'a str,
+    /// Whether it holds timestamps as text. Pages then include only those whose string order is chronological.
+    pub has_text_times: bool,
+}
+
+impl<'a> WatermarkColumn<'a> {
+    /// Creates a watermark column that does not hold timestamps as text.
+    pub fn plain(name: &'a str) -> Self {
+        Self { name, has_text_times: false }
+    }
+}
+
+/// Where a page starts.
+#[derive(Clone, Copy)]
+pub struct PageStart<'a> {
+    pub cursor: &'a Cursor,
+    /// Whether many rows before the cursor share its watermark.
+    pub has_many_ties: bool,
+}
+
+/// Builds the query for one page, ordered by watermark and key.
 pub fn page(
     table: &Table,
-    (watermark, texts): (&str, bool),
+    watermark: WatermarkColumn<'_>,
     key: &[String],
     cursor: &Cursor,
     upper: Option<&str>,
@@ -43,10 +66,12 @@ pub fn page(
     let mut conditions = Vec::new();
     match cursor {
         Cursor::Start => {}
-        Cursor::From(from) => conditions.push(builder.at_least(table, watermark, from)),
-        Cursor::After(mark, after) => conditions.push(builder.after(table, (watermark, mark.as_str()), (key, after.as_slice()))),
+        Cursor::From(from) => conditions.push(builder.at_least(table, watermark.name, from)),
+        Cursor::After(mark, after) => {
+            conditions.push(builder.after(table, watermark.name, mark.as_str(), (key, after.as_slice())))
+        }
     }
-    ordered_query(builder, conditions, table, (watermark, texts), key, upper, limit)
+    ordered_query(builder, conditions, table, watermark, key, upper, limit)
 }
 
 /// Builds queries that each return a prefix of [`page`], from the narrowest to the full page query.
@@ -55,26 +80,27 @@ pub fn page(
 /// slower. With equality on the preceding columns, it can seek to a key column too.
 pub fn page_prefixes(
     table: &Table,
-    (watermark, texts): (&str, bool),
+    watermark: WatermarkColumn<'_>,
     key: &[String],
-    (cursor, has_many_ties): (&Cursor, bool),
+    start: PageStart<'_>,
     upper: Option<&str>,
     limit: usize,
 ) -> Vec<Query> {
-    let mut statements = vec![page(table, (watermark, texts), key, cursor, upper, limit)];
+    let PageStart { cursor, has_many_ties } = start;
+    let mut statements = vec![page(table, watermark, key, cursor, upper, limit)];
     // MySQL seeks to the key by itself, and may choose a worse plan for a prefix query.
     let helps = has_many_ties && !matches!(table.dialect, Dialect::MySql | Dialect::OldMySql);
     let can_seek = |column: &str| !table.is_untyped(column) && !table.order.is_padded(column);
-    let (Cursor::After(mark, after), true) = (cursor, helps && can_seek(watermark)) else { return statements };
+    let (Cursor::After(mark, after), true) = (cursor, helps && can_seek(watermark.name)) else { return statements };
     for (at, (column, value)) in key.iter().zip(after).enumerate() {
         if value == NULL || !can_seek(column) {
             continue;
         }
         let mut builder = ConditionBuilder::of(table);
-        let mut conditions = vec![builder.equal(table, watermark, mark)];
+        let mut conditions = vec![builder.equal(table, watermark.name, mark)];
         conditions.extend(key[..at].iter().zip(after).map(|(column, value)| builder.equal(table, column, value)));
-        conditions.push(builder.after(table, (column.as_str(), value.as_str()), (&key[at + 1..], &after[at + 1..])));
-        statements.push(ordered_query(builder, conditions, table, (watermark, texts), key, upper, limit));
+        conditions.push(builder.after(table, column.as_str(), value.as_str(), (&key[at + 1..], &after[at + 1..])));
+        statements.push(ordered_query(builder, conditions, table, watermark, key, upper, limit));
     }
     statements.reverse();
     statements
@@ -85,19 +111,19 @@ fn ordered_query(
     mut builder: ConditionBuilder,
     mut conditions: Vec<String>,
     table: &Table,
-    (watermark, texts): (&str, bool),
+    watermark: WatermarkColumn<'_>,
     key: &[String],
     upper: Option<&str>,
     limit: usize,
 ) -> Query {
-    if texts {
-        conditions.insert(0, format!("{} {ORDERABLE_TIME}", table.column(watermark)));
+    if watermark.has_text_times {
+        conditions.insert(0, format!("{} {ORDERABLE_TIME}", table.column(watermark.name)));
     }
     match upper {
-        Some(upper) => conditions.push(builder.compare(table, watermark, "<=", upper)),
-        None => conditions.push(format!("{} IS NOT NULL", table.column(watermark))),
+        Some(upper) => conditions.push(builder.compare(table, watermark.name, "<=", upper)),
+        None => conditions.push(format!("{} IS NOT NULL", table.column(watermark.name))),
     }
-    let from = format!("{} WHERE {} ORDER BY {}", table.relation(), conditions.join(" AND "), order(table, watermark, key));
+    let from = format!("{} WHERE {} ORDER BY {}", table.relation(), conditions.join(" AND "), order(table, watermark.name, key));
     Query { sql: table.dialect.select_with_limit(&table.select(), &from, limit), args: builder.args }
 }
 
@@ -111,17 +137,17 @@ fn order(table: &Table, watermark: &str, key: &[String]) -> String {
 /// unless that is empty.
 pub fn remaining_rows(
     table: &Table,
-    (watermark, texts): (&str, bool),
+    watermark: WatermarkColumn<'_>,
     key: &[String],
     end: &Cursor,
     after: &[String],
     limit: usize,
 ) -> Query {
-    let (mut builder, name) = (ConditionBuilder::of(table), table.column(watermark));
+    let (mut builder, name) = (ConditionBuilder::of(table), table.column(watermark.name));
     let mut conditions = Vec::new();
     if let Cursor::After(mark, last) = end {
-        let later = builder.after(table, (watermark, mark.as_str()), (key, last.as_slice()));
-        let unordered = if texts { format!(" OR {name} NOT {ORDERABLE_TIME}") } else { String::new() };
+        let later = builder.after(table, watermark.name, mark.as_str(), (key, last.as_slice()));
+        let unordered = if watermark.has_text_times { format!(" OR {name} NOT {ORDERABLE_TIME}") } else { String::new() };
         conditions.push(format!("({name} IS NULL OR ({later}){unordered})"));
     }
     conditions.extend(builder.after_key(table, key, after));
@@ -222,7 +248,7 @@ mod tests {
     #[test]
     fn a_page_continues_after_watermark_and_key() {
         let cursor = Cursor::After("2017-07-03 09:00:00".into(), vec!["7".into()]);
-        let query = page(&table(Dialect::Postgres), ("T", false), &["ID".into()], &cursor, None, 10);
+        let query = page(&table(Dialect::Postgres), WatermarkColumn::plain("T"), &["ID".into()], &cursor, None, 10);
         let stamp = |n| format!("CAST(${n} AS timestamp without time zone)");
         let condition = format!(
             "source.\"T\" >= {} AND (source.\"T\" > {} OR (source.\"T\" = {} AND (source.\"ID\" > CAST($4 AS integer) OR source.\"ID\" IS NULL))) AND source.\"T\" IS NOT NULL",
@@ -238,7 +264,7 @@ mod tests {
     /// SQL Server rejects a repeated column in `ORDER BY`.
     #[test]
     fn watermark_that_is_the_key_appears_once_in_order_by() {
-        let query = page(&table(Dialect::Mssql), ("ID", false), &["ID".into()], &Cursor::Start, None, 10);
+        let query = page(&table(Dialect::Mssql), WatermarkColumn::plain("ID"), &["ID".into()], &Cursor::Start, None, 10);
         assert!(query.sql.ends_with("ORDER BY source.[ID]"), "{}", query.sql);
     }
 
@@ -250,7 +276,7 @@ mod tests {
         sqlx::raw_sql("CREATE TABLE t (ID, T); CREATE INDEX changes ON t (T, ID)").execute(&mut db).await.unwrap();
         let columns = ["ID", "T"].map(|name| Column { name: name.to_owned(), kind: String::new(), gbk: false }).to_vec();
         let table = Table { columns, name: "t".into(), ..table(Dialect::Sqlite) };
-        let query = page(&table, ("T", false), &["ID".into()], &Cursor::From("7".into()), Some("9"), 10);
+        let query = page(&table, WatermarkColumn::plain("T"), &["ID".into()], &Cursor::From("7".into()), Some("9"), 10);
         let plan = sqlx::query::<sqlx::Sqlite>(AssertSqlSafe(format!("EXPLAIN QUERY PLAN {}", query.sql)));
         let plan = query.args.into_iter().fold(plan, |plan, arg| plan.bind(arg));
         let steps: Vec<String> = plan.fetch_all(&mut db).await.unwrap().iter().map(|step| step.get("detail")).collect();
@@ -262,7 +288,7 @@ mod tests {
     fn enum_column_is_sorted_in_index_order() {
         let mut table = table(Dialect::MySql);
         table.columns[0].kind = "enum".to_owned();
-        let query = page(&table, ("T", false), &["ID".into()], &Cursor::Start, None, 10);
+        let query = page(&table, WatermarkColumn::plain("T"), &["ID".into()], &Cursor::Start, None, 10);
         assert!(query.sql.ends_with("ORDER BY source.`T`, source.`ID` LIMIT 10"), "{}", query.sql);
     }
 
@@ -271,7 +297,8 @@ mod tests {
     fn sql_server_compares_varbinary_with_bytes() {
         let mut table = Table { numbered: false, ..table(Dialect::Mssql) };
         table.columns[0].kind = "varbinary".to_owned();
-        let page = page(&table, ("T", false), &["ID".into()], &Cursor::After("7".into(), vec!["00FF".into()]), None, 10);
+        let page =
+            page(&table, WatermarkColumn::plain("T"), &["ID".into()], &Cursor::After("7".into(), vec!["00FF".into()]), None, 10);
         assert!(page.sql.contains("source.[ID] > 0x00FF") && page.sql.matches('?').count() == page.args.len(), "{}", page.sql);
         let children = children(&table, "ID", &["00FF".into(), "'; --".into()], 10);
         assert!(children.sql.contains("source.[ID] IN (0x00FF, 0x273b202d2d)"), "{}", children.sql);
@@ -296,7 +323,7 @@ mod tests {
         ] {
             let columns = ["id", "t"].map(|name| Column { name: name.to_owned(), kind: "text".to_owned(), gbk: false }).to_vec();
             let table = Table { columns, ..table(dialect) }.fold_column_case(&["ID".to_owned()]);
-            let query = page(&table, ("T", false), &["ID".into()], &Cursor::Start, None, 1);
+            let query = page(&table, WatermarkColumn::plain("T"), &["ID".into()], &Cursor::Start, None, 1);
             assert!(table.has("ID") && query.sql.contains(from), "{}", query.sql);
         }
     }
@@ -307,7 +334,14 @@ mod tests {
         for dialect in [Dialect::Sqlite, Dialect::Postgres, Dialect::MySql, Dialect::Oracle, Dialect::Mssql, Dialect::Generic] {
             let table = table(dialect);
             let queries = [
-                page(&table, ("T", false), &["ID".into()], &Cursor::After(evil.clone(), vec![evil.clone()]), Some(&evil), 1),
+                page(
+                    &table,
+                    WatermarkColumn::plain("T"),
+                    &["ID".into()],
+                    &Cursor::After(evil.clone(), vec![evil.clone()]),
+                    Some(&evil),
+                    1,
+                ),
                 children(&table, "ID", std::slice::from_ref(&evil), 9),
                 count_unreadable(&table, "T", Some(&evil), true),
             ];

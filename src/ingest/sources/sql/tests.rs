@@ -46,12 +46,19 @@ fn statements(dialect: Dialect, version: &str, kinds: [&str; 4]) -> Vec<Query> {
         [catalogue::columns(detected), catalogue::key(detected)].into_iter().flatten().map(|catalogue| plain(catalogue.sql)),
     );
     all.push(query::sample_rows(&table, 500));
-    all.push(query::page(&table, ("MOD_TIME", false), &key, &Cursor::Start, None, 512));
-    all.extend(query::page_prefixes(&table, ("MOD_TIME", false), &key, (&after, true), Some(&time), 512));
-    all.push(query::page(&table, ("RV", false), &key, &counted, None, 512));
+    all.push(query::page(&table, query::WatermarkColumn::plain("MOD_TIME"), &key, &Cursor::Start, None, 512));
+    all.extend(query::page_prefixes(
+        &table,
+        query::WatermarkColumn::plain("MOD_TIME"),
+        &key,
+        query::PageStart { cursor: &after, has_many_ties: true },
+        Some(&time),
+        512,
+    ));
+    all.push(query::page(&table, query::WatermarkColumn::plain("RV"), &key, &counted, None, 512));
     all.push(query::max_watermark(&table, "RV"));
     all.push(query::count_unreadable(&table, "MOD_TIME", Some(&time), false));
-    all.push(query::remaining_rows(&table, ("MOD_TIME", false), &key, &after, &["7".to_owned()], 512));
+    all.push(query::remaining_rows(&table, query::WatermarkColumn::plain("MOD_TIME"), &key, &after, &["7".to_owned()], 512));
     all.push(query::children(&table, "ID", &["7".into(), "8".into()], 20_000));
     all.extend(detected.committed_counter_sql().map(plain));
     if matches!(detected, Dialect::Generic | Dialect::Dameng) {
@@ -151,13 +158,23 @@ async fn prefix_queries_return_the_same_page_among_many_ties() {
     sqlx::raw_sql(make).execute(&mut database).await.unwrap();
     let connection = super::connection::Connection::new(&url, None).unwrap();
     let (table, key) = (connection.table("t").await.unwrap(), ["A".to_owned(), "B".to_owned()]);
-    let all = connection.fetch(query::page(&table, ("T", false), &key, &Cursor::Start, Some("2"), 99), 3).await.unwrap();
+    let all = connection
+        .fetch(query::page(&table, query::WatermarkColumn::plain("T"), &key, &Cursor::Start, Some("2"), 99), 3)
+        .await
+        .unwrap();
     let all = table.rows(all.rows);
     assert_eq!(all.len(), 32);
     for (at, row) in all.iter().enumerate() {
         let cursor = Cursor::After(super::text(row, "T"), super::page_boundary::cursor_key(row, &key));
         for limit in [2, 6] {
-            let queries = query::page_prefixes(&table, ("T", false), &key, (&cursor, true), Some("2"), limit);
+            let queries = query::page_prefixes(
+                &table,
+                query::WatermarkColumn::plain("T"),
+                &key,
+                query::PageStart { cursor: &cursor, has_many_ties: true },
+                Some("2"),
+                limit,
+            );
             assert_eq!(queries.len(), 1 + key.iter().filter(|column| row.text(column).is_some()).count());
             let page = table.rows(connection.fetch_page(queries, 3, limit).await.unwrap().rows);
             assert_eq!(page, all[at + 1..all.len().min(at + 1 + limit)], "{cursor:?}");

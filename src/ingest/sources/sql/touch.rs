@@ -87,9 +87,10 @@ impl SqlSource {
         };
         let child = &self.children[touch.child];
         let mut child_state = PollState::from_json(&state.touched).for_column(&child.table_name, &touch.column);
-        let from = (&child_state.cursor, child_state.has_many_ties());
+        let from = child_state.page_start();
+        let watermark = super::query::WatermarkColumn::plain(&touch.column);
         let on = std::slice::from_ref(&child.on);
-        let (mut rows, full) = child_table.page(&self.connection, (touch.column.as_str(), false), on, from, None, max).await?;
+        let (mut rows, full) = child_table.page(&self.connection, watermark, on, from, None, max).await?;
         if full {
             child_table.end_page(&self.connection, &[touch.column.clone(), child.on.clone()], &mut rows, None).await?;
         }

@@ -2,9 +2,11 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use crate::soap::RETURN_CODE;
-use errors::Fault;
+use errors::{Code, Fault};
 use files::json::status::Status;
+
+/// The service returned a code that does not mean success.
+pub const RETURN_CODE: Code = Code::new(3461);
 
 /// Checks the responses of one endpoint. The last response with rows shows how this server reports success, which settles codes
 /// such as 0 and 1 that mean success on some servers and failure on others.

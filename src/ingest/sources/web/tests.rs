@@ -115,7 +115,7 @@ async fn a_reverted_row_requests_one_reread() {
     for expected in [(1, None), (1, None), (0, Some("2017-07-03 08:59:00")), (0, None)] {
         let batch = sweep.read(&position, 10).await.unwrap();
         assert_eq!((batch.rows.len(), batch.reread_from.as_deref()), expected);
-        sweep.ordered();
+        sweep.reread_requested();
         position = batch.next;
     }
 }
@@ -156,7 +156,7 @@ async fn a_row_that_changes_between_passes_and_reverts_is_reread() {
     for expected in [(2, false), (1, true), (0, true), (0, false)] {
         let batch = sweep.read(&position, 10).await.unwrap();
         assert_eq!((batch.rows.len(), batch.reread_from.is_some()), expected);
-        sweep.ordered();
+        sweep.reread_requested();
         position = batch.next;
     }
 }

@@ -54,7 +54,7 @@ impl ChildAdoption {
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
         let mut random = Random::new(self.context.seed, SLUG, child.who.no);
-        let Some(day) = registered(child, parents, self.context.today, &mut random) else { return Ok(()) };
+        let Some(day) = registered(child, parents.0, parents.1, self.context.today, &mut random) else { return Ok(()) };
         let young = RecordedPerson::draw(&child.who, CHILD_QUIRKS, &mut random).number_optional();
         let (him, her) = (
             RecordedPerson::draw(&parents.0.who, QUIRKS, &mut random),
@@ -138,7 +138,7 @@ impl SimulatedSystem for ChildAdoption {
 
 /// Picks the registration date: a weekday within about two years after the child is born and both adopters are thirty.
 /// Returns `None` unless it is in the past.
-fn registered(child: &Person, (man, woman): (&Person, &Person), today: Date, random: &mut Random) -> Option<Date> {
+fn registered(child: &Person, man: &Person, woman: &Person, today: Date, random: &mut Random) -> Option<Date> {
     let thirty = |person: &Person| days_before(person.who.birth, -(30 * 366));
     let first = thirty(man).max(thirty(woman)).max(days_before(child.who.birth, -60));
     let day = skip_weekend(days_before(first, -random.between(10, 700)));

@@ -95,7 +95,7 @@ impl CommunityPlatform {
                 body["originNo"] = json!(hall_request.number);
             }
             let link = if stated { "stated" } else { "derived" };
-            truth.handover((SLUG, &key), (assist_hall::SLUG, &hall_request.number), link)?;
+            truth.handover(SLUG, &key, assist_hall::SLUG, &hall_request.number, link)?;
         }
         let reached = random.index(STEPS.len());
         for (step, name) in STEPS.iter().enumerate().take(reached + 1) {

@@ -89,7 +89,7 @@ impl Funeral {
         let recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         let cremated = days_before(died, -random.between(1, 3));
         let relative = relative(family, person);
-        let mut row = self.row(family.place, person.who.man, age(person.who.birth, died), (died, cremated), random);
+        let mut row = self.row(family.place, person.who.man, age(person.who.birth, died), died, cremated, random);
         row.values[1].clone_from(&recorded.name);
         row.values[4].clone_from(&recorded.number);
         row.values[11] = relative;
@@ -98,14 +98,14 @@ impl Funeral {
         row.kind = recorded.kind;
         plant(&mut row, &recorded, died, random);
         if random.chance(DELETED) {
-            let mut mistake = self.row(family.place, person.who.man, 0, (died, cremated), random);
+            let mut mistake = self.row(family.place, person.who.man, 0, died, cremated, random);
             mistake.values[1].clone_from(&row.values[1]);
             mistake.deleted = true;
             self.days.entry(cremated).or_default().push(mistake);
         }
         if random.chance(UNKNOWN) {
             let years = i32::try_from(random.between(30, 80)).unwrap_or(50);
-            let mut unknown = self.row(family.place, random.chance(7_000), years, (died, cremated), random);
+            let mut unknown = self.row(family.place, random.chance(7_000), years, died, cremated, random);
             "无名氏".clone_into(&mut unknown.values[1]);
             self.days.entry(cremated).or_default().push(unknown);
         }
@@ -115,7 +115,7 @@ impl Funeral {
         named
     }
 
-    fn row(&self, place: Locality, man: bool, years: i32, (died, cremated): (Date, Date), random: &mut Random) -> Cremation {
+    fn row(&self, place: Locality, man: bool, years: i32, died: Date, cremated: Date, random: &mut Random) -> Cremation {
         let minute = random.between(7 * 60, 14 * 60);
         let waived = if random.chance(4_000) { random.pick(&["500.00", "800.00", "1260.00"]) } else { "0.00" };
         let values = [

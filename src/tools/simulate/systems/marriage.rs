@@ -82,7 +82,7 @@ impl Marriage {
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
-        let Some(wedding) = wedding(pair, self.context.today, random) else { return Ok(()) };
+        let Some(wedding) = wedding(pair.0, pair.1, self.context.today, random) else { return Ok(()) };
         self.row(family, pair, "IA", wedding, random, truth)?;
         let years = i64::from(age(wedding, self.context.today));
         let later = |years: i64, random: &mut Random| skip_weekend(days_before(wedding, -365 * years - random.between(1, 300)));
@@ -195,7 +195,7 @@ fn plant_r4_alert(family: &Family, day: Date, truth: &mut GroundTruth) -> Result
 
 /// Picks a wedding date within eight years after the man is 22 and the woman 20. Returns `None` unless it is more than 120
 /// days ago.
-fn wedding((man, woman): (&Person, &Person), today: Date, random: &mut Random) -> Option<Date> {
+fn wedding(man: &Person, woman: &Person, today: Date, random: &mut Random) -> Option<Date> {
     let grown = days_before(man.who.birth, -(22 * 366)).max(days_before(woman.who.birth, -(20 * 366)));
     let day = skip_weekend(days_before(grown, -random.between(30, 8 * 365)));
     (day < days_before(today, 120)).then_some(day)

@@ -241,7 +241,7 @@ fn rejected_row_keeps_its_readable_values() {
 fn rows_cached_by_verify_are_used_only_for_the_same_workbook() {
     let all = |format: &Xlsx, text: &str| {
         let mut rows = format.rows(Box::new(Cursor::new(text.to_owned()))).unwrap();
-        (std::iter::from_fn(|| rows.next()).collect::<Vec<_>>(), rows.passed_over())
+        (std::iter::from_fn(|| rows.next()).collect::<Vec<_>>(), rows.skipped_rows())
     };
     let options = "columns = ['编号', '姓名']\nkey = ['编号']";
     let one = "编号,姓名,住址,金额\n11,张三,一组,300\n12,李四,二组,200\n,合计,,500\n,王五,,\n";

@@ -241,7 +241,7 @@ impl RowReader for Rows {
                 return Some(row);
             }
             if let Some(ended) = self.rows.take() {
-                self.skipped += ended.passed_over();
+                self.skipped += ended.skipped_rows();
                 self.hidden += ended.hidden();
                 self.seems_renamed |= ended.seems_renamed();
             }
@@ -259,7 +259,7 @@ impl RowReader for Rows {
         Some((u32::try_from(self.at).unwrap_or(u32::MAX), name))
     }
 
-    fn passed_over(&self) -> u64 {
+    fn skipped_rows(&self) -> u64 {
         self.skipped
     }
 

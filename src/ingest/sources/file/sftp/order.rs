@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::SftpFetcher;
-use crate::file::{backlog::order_key, name};
+use crate::file::name::{self, order_key};
 use formats::{
     glob::matches,
     sidecar::{SIDECAR_EXTENSIONS, SidecarIndex},

@@ -74,18 +74,18 @@ impl ConditionBuilder {
     }
 
     /// Builds the keyset condition for rows after a non-NULL `value` and the values of the following columns.
-    pub(super) fn after(&mut self, table: &Table, (column, value): (&str, &str), others: (&[String], &[String])) -> String {
+    pub(super) fn after(&mut self, table: &Table, column: &str, value: &str, others: (&[String], &[String])) -> String {
         // The first condition is redundant, but lets the database use the index.
         let lower_bound = self.at_least(table, column, value);
         let greater = self.compare(table, column, ">", value);
-        format!("{lower_bound} AND {}", later(self, table, greater, (column, value), others))
+        format!("{lower_bound} AND {}", later(self, table, greater, column, value, others))
     }
 
     /// Builds the keyset condition for rows after a key whose values may be NULL. Returns `None` if there are no values.
     pub(super) fn after_key(&mut self, table: &Table, key: &[String], after: &[String]) -> Option<String> {
         let ([column, columns @ ..], [value, values @ ..]) = (key, after) else { return None };
         let greater = self.sorts_after(table, column, value);
-        Some(later(self, table, greater, (column.as_str(), value.as_str()), (columns, values)))
+        Some(later(self, table, greater, column.as_str(), value.as_str(), (columns, values)))
     }
 
     /// Builds `column = value`, or `IS NULL` for the NULL marker.
@@ -122,13 +122,14 @@ fn later(
     builder: &mut ConditionBuilder,
     table: &Table,
     greater: String,
-    (column, value): (&str, &str),
+    column: &str,
+    value: &str,
     others: (&[String], &[String]),
 ) -> String {
     let ([next, columns @ ..], [next_value, values @ ..]) = others else { return greater };
     let equal = builder.equal(table, column, value);
     let next_greater = builder.sorts_after(table, next, next_value);
-    let rest = later(builder, table, next_greater, (next.as_str(), next_value.as_str()), (columns, values));
+    let rest = later(builder, table, next_greater, next.as_str(), next_value.as_str(), (columns, values));
     format!("({greater} OR ({equal} AND {rest}))")
 }
 

@@ -250,7 +250,7 @@ impl<P: PageFetcher> Sweep<P> {
 #[async_trait]
 impl<P: PageFetcher> Source for Sweep<P> {
     /// Previews the first page only, instead of a whole run.
-    async fn glance(&mut self, max: usize) -> Result<Batch, Error> {
+    async fn preview(&mut self, max: usize) -> Result<Batch, Error> {
         let (state, mut pass) = (SweepPosition::default(), PassResult::default());
         let first = self.first_page_of(&state);
         match self.pages.page(self.plan.start.as_deref(), &first).await? {
@@ -263,7 +263,7 @@ impl<P: PageFetcher> Source for Sweep<P> {
         Ok(self.emit(&mut PageRun { at: state, rows, bad: pass.bad, ..PageRun::default() }, max.max(1)))
     }
 
-    fn ordered(&mut self) {
+    fn reread_requested(&mut self) {
         self.fingerprints.pending_reread = None;
     }
 
@@ -277,7 +277,7 @@ impl<P: PageFetcher> Source for Sweep<P> {
         serde_json::to_value(&state).ok().map(Position)
     }
 
-    fn place(&self, row: &Row) -> Option<i64> {
+    fn watermark_of(&self, row: &Row) -> Option<i64> {
         self.plan.units(&pass::scalar(field(&row.data, &self.plan.updated))?)
     }
 

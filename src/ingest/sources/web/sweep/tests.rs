@@ -271,7 +271,7 @@ impl PageFetcher for WithHeaders {
 #[tokio::test]
 async fn rows_keep_the_metadata_of_their_page() {
     let polled = sweep(false, WithHeaders).read(&Position::default(), 10).await.unwrap();
-    let previewed = sweep(false, WithHeaders).glance(10).await.unwrap();
+    let previewed = sweep(false, WithHeaders).preview(10).await.unwrap();
     for batch in [polled, previewed] {
         assert_eq!(batch.rows.len(), 2);
         assert!(batch.rows.iter().all(|row| row.meta["header"]["of"] == row.data["no"]));
