@@ -23,13 +23,3 @@ pub mod ledger {
     // END
 }
 
-pub mod db {
-    use db::{Error, Store};
-    // BEGIN db
-    /// Returns whether the depth of any record queue was reported after this time.
-    pub async fn has_record_queue_report(store: &Store, reported_after: i64) -> Result<bool, Error> {
-        let sql = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 LIMIT 1";
-        Ok(!store.read(sql, &[reported_after.into()]).await?.is_empty())
-    }
-    // END
-}

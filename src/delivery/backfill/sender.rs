@@ -316,7 +316,7 @@ impl BackfillSender {
     /// Returns whether recent queue depths show empty queues. Stale depths count as not empty, because a broker too busy to
     /// report them needs no more records.
     async fn are_queues_empty(&self) -> Result<bool, Error> {
-        let is_reported = crate::foreign::db::has_record_queue_report(&self.store, clock::millis() - MAX_DEPTH_AGE_MS).await?;
+        let is_reported = db::repository::record_queues_sampled_after(&self.store, clock::millis() - MAX_DEPTH_AGE_MS).await?;
         Ok(is_reported && books::waiting(&self.store).await? == 0)
     }
 

@@ -197,20 +197,3 @@ pub mod versions {
     // END
 }
 
-pub mod db {
-    use db::{Error, Store};
-    // BEGIN db
-    /// Returns whether a record queue that reported after `reported_after` may still hold old records. That is the case if its report
-    /// is not newer than `stale_until`, or if its oldest message is not newer than `queued_until`.
-    pub async fn may_hold_old_records(
-        store: &Store,
-        reported_after: i64,
-        stale_until: i64,
-        queued_until: i64,
-    ) -> Result<bool, Error> {
-        let sql = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 \
-               AND (at <= $2 OR messages > 0 AND COALESCE(oldest_at, 0) <= $3)";
-        Ok(!store.read(sql, &[reported_after.into(), stale_until.into(), queued_until.into()]).await?.is_empty())
-    }
-    // END
-}

@@ -6,7 +6,7 @@
 
 use super::{
     DropFolder, Error, FileSource, STEP_TIMEOUT, SftpFetcher, blocking,
-    name::{FileOrderKey, order_key},
+    name::{self, FileOrderKey, order_key},
 };
 use crate::load::LoadConfig;
 

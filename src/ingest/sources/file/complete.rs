@@ -16,7 +16,9 @@ use std::{
 use tokio::time::Instant;
 
 use super::{
-    Error, FileSource, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking, blocking_on_file, database_error, reader,
+    Error, FileSource, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking, blocking_on_file, database_error,
+    folder::stamp_and_digest,
+    reader,
     state::{FilePosition, FileStage},
 };
 use crate::{
@@ -29,9 +31,6 @@ use model::clock;
 
 /// A file is not read because a process keeps it open for writing.
 const STILL_OPEN: Code = Code::new(2101);
-
-/// A sender declares `<name>` complete by creating `<name>.ok`.
-pub(super) const MARKER: &str = ".ok";
 
 /// The longest quiet period, unless `settle` itself is longer.
 const LONGEST_QUIET: Duration = Duration::from_secs(600);
@@ -126,7 +125,7 @@ impl FileSource {
             }
             // A file with another stamp may have the same content, for example after a change of its owner.
             let is_same = folder.stamp_if_there(name)?.is_some_and(|stamp| stamp.text() == read.stamp)
-                || unless_gone(reader::stamp_and_digest(&folder, name))?.is_some_and(|(_, content)| content == read.content());
+                || unless_gone(stamp_and_digest(&folder, name))?.is_some_and(|(_, content)| content == read.content());
             Ok(Some(if is_same { UploadOutcome::Complete } else { UploadOutcome::Changed }))
         };
         let upload = blocking_on_file(self.folder.path(), self.folder.file_identity(&state.file), VERIFY_TIMEOUT, check).await?;

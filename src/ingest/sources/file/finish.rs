@@ -3,8 +3,8 @@
 
 use super::{
     DONE, Error, FileSource, QUARANTINE, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking, blocking_on_file, database_error, disk_error,
+    folder::stamp_and_digest,
     folder::{FileStamp, FinishedFile},
-    reader,
     state::{FilePosition, FileStage},
 };
 use formats::sidecar::unless_gone;
@@ -78,7 +78,7 @@ impl FileSource {
             return Ok(false);
         }
         let (folder, file, digest) = (self.folder.clone(), state.file.clone(), state.content().to_owned());
-        let same = move || Ok(unless_gone(reader::stamp_and_digest(&folder, &file))?.is_some_and(|(_, found)| found == digest));
+        let same = move || Ok(unless_gone(stamp_and_digest(&folder, &file))?.is_some_and(|(_, found)| found == digest));
         let found = blocking_on_file(self.folder.path(), self.folder.file_identity(&state.file), VERIFY_TIMEOUT, same).await;
         Ok(self.skip_if_broken(&state.file, found).await? == Some(true))
     }

@@ -20,11 +20,13 @@ use std::{
 use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
-use super::complete::MARKER;
 pub use archiving::{FinishedFile, MovedFile};
-use formats::sidecar::{FolderFile, find_sidecar};
+use formats::sidecar::{FolderFile, find_sidecar, split_digest_suffix};
 use model::clock;
 pub use scan::{ScanResult, is_final_name};
+
+/// A sender declares `<name>` complete by creating `<name>.ok`.
+pub(super) const MARKER: &str = ".ok";
 
 /// Maximum number of matching files per scan, taken in name order. The rest wait until these are archived.
 const SCAN_LIMIT: usize = 50_000;
@@ -234,4 +236,29 @@ pub fn digest(file: &mut File) -> io::Result<String> {
         }
         hash.update(&buffer[..read]);
     }
+}
+
+/// Returns the stamp and content digest of a file, including its sidecar. Fails if the file changes meanwhile.
+pub fn stamp_and_digest(folder: &DropFolder, name: &str) -> io::Result<(FileStamp, String)> {
+    let (mut file, stamp) = folder.open(name)?;
+    let mut digest = self::digest(&mut file)?;
+    if let Some(sidecar) = folder.sidecar_name(name)? {
+        let (mut file, _) = folder.open(&sidecar)?;
+        digest = hex::encode(Sha256::digest(format!("{digest} {}", self::digest(&mut file)?)));
+    }
+    if folder.stamp(name)? == stamp { Ok((stamp, digest)) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) }
+}
+
+/// Returns a file's name without the digest suffix that archiving adds on a name collision.
+pub fn original_name(file: &Path) -> String {
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    match split_digest_suffix(&name) {
+        Some((name, _)) => name.to_owned(),
+        None => name.into_owned(),
+    }
+}
+
+/// Returns the content hash in a digest made by `FileHistory::digest`.
+pub fn content_of(digest: &str) -> &str {
+    digest.split_once('/').map_or(digest, |(_, content)| content)
 }

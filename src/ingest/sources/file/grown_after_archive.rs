@@ -14,7 +14,7 @@ use std::{
 
 use super::folder::{DropFolder, MovedFile, SizeAndMtime, written};
 use files::permissions;
-use formats::sidecar::{SidecarIndex, split_digest_suffix};
+use formats::sidecar::SidecarIndex;
 
 /// How long a file is watched for changes after it is archived.
 const WATCH_DURATION: Duration = Duration::from_secs(3600);
@@ -159,19 +159,10 @@ fn entries(folder: &Path) -> io::Result<impl Iterator<Item = io::Result<DirEntry
     }
 }
 
-/// Returns a file's name without the digest suffix that archiving adds on a name collision.
-pub fn original_name(file: &Path) -> String {
-    let name = file.file_name().unwrap_or_default().to_string_lossy();
-    match split_digest_suffix(&name) {
-        Some((name, _)) => name.to_owned(),
-        None => name.into_owned(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::file::folder::FinishedFile;
+    use crate::file::folder::{FinishedFile, original_name};
 
     fn tables(folder: &Path) -> DropFolder {
         DropFolder::new(folder.into(), vec!["*.dbf".into()], Duration::ZERO).with_sidecar(Some("fpt"))

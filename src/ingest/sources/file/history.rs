@@ -5,8 +5,9 @@ use std::cmp::Ordering;
 
 use super::{
     duplicate_content::{DuplicateCase, DuplicateVerdict, NamedFile},
+    folder::content_of,
     name,
-    state::{FileHistory, FilePosition, FileRecord, content_of},
+    state::{FileHistory, FilePosition, FileRecord},
 };
 use db::Error;
 use model::clock;

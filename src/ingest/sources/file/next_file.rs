@@ -8,10 +8,10 @@ use super::{
     database_error,
     duplicate_content::{self, DuplicateVerdict},
     folder::{FileStamp, FinishedFile},
+    folder::{original_name, stamp_and_digest},
     grown_after_archive,
     history::DuplicateCheck,
     name::compare_counters,
-    reader,
     state::{FileHistory, FilePosition, FileStage},
 };
 use formats::{glob, resource_exhaustion, sidecar};
@@ -55,7 +55,7 @@ impl FileSource {
                 return Ok(Some(NextFile::Nothing));
             }
             let (folder, file) = (self.folder.clone(), name.clone());
-            let identify = move || match reader::stamp_and_digest(&folder, &file) {
+            let identify = move || match stamp_and_digest(&folder, &file) {
                 Err(error) if error.kind() == std::io::ErrorKind::PermissionDenied => Ok(None),
                 // The file has not changed, so it keeps its position in the order.
                 Err(error) if sidecar::is_disk_failure(&error) => Err(error),
@@ -205,10 +205,10 @@ impl FileSource {
         let mut names =
             blocking(self.folder.path(), STEP_TIMEOUT, move || grown_after_archive::written_after_archiving(&path, extension))
                 .await?;
-        names.retain(|name| globs.iter().any(|glob| glob::matches(glob, &grown_after_archive::original_name(Path::new(name)))));
+        names.retain(|name| globs.iter().any(|glob| glob::matches(glob, &original_name(Path::new(name)))));
         for name in names {
             let (folder, file) = (archive.clone(), name.clone());
-            let identify = move || resource_exhaustion::ok_unless_exhausted(reader::stamp_and_digest(&folder, &file));
+            let identify = move || resource_exhaustion::ok_unless_exhausted(stamp_and_digest(&folder, &file));
             let found = blocking_on_file(self.folder.path(), archive.file_identity(&name), VERIFY_TIMEOUT, identify).await?;
             let Some((_, digest)) = found else { continue };
             match self.history.repeat_count(&digest).await.map_err(|error| database_error(&error))? {

@@ -3,28 +3,16 @@
 use std::io;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use sha2::{Digest, Sha256};
 
 use super::{
     FILE_CHANGED, NextFile, OpenFile,
-    folder::{DropFolder, FileStamp, digest},
+    folder::{DropFolder, FileStamp, stamp_and_digest},
     state::{FilePosition, FileStage},
 };
 use crate::{BATCH_BYTES, BadRow, Batch};
 use errors::Fault;
 use formats::{Format, RowReader, resource_exhaustion};
 use mapping::Row;
-
-/// Returns the stamp and content digest of a file, including its sidecar. Fails if the file changes meanwhile.
-pub fn stamp_and_digest(folder: &DropFolder, name: &str) -> io::Result<(FileStamp, String)> {
-    let (mut file, stamp) = folder.open(name)?;
-    let mut digest = self::digest(&mut file)?;
-    if let Some(sidecar) = folder.sidecar_name(name)? {
-        let (mut file, _) = folder.open(&sidecar)?;
-        digest = hex::encode(Sha256::digest(format!("{digest} {}", self::digest(&mut file)?)));
-    }
-    if folder.stamp(name)? == stamp { Ok((stamp, digest)) } else { Err(io::Error::from(io::ErrorKind::InvalidData)) }
-}
 
 /// Verifies a whole file and opens it at its first row, provided that it still has this stamp.
 pub(super) fn verify(folder: &DropFolder, format: &dyn Format, state: FilePosition, stamp: FileStamp) -> io::Result<NextFile> {

@@ -14,7 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     DONE, DropFolder, Error, FOLDER, FileSource, NextFile, Position, QUARANTINE, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking,
-    blocking_on_file, database_error, reader,
+    blocking_on_file, database_error,
+    folder::stamp_and_digest,
+    reader,
     retries::is_folder_error,
     sftp::SftpFetcher,
     state::{FilePosition, FileStage},
@@ -130,7 +132,7 @@ impl FileRereader {
     async fn date_by_content(&mut self, entry: &mut ArchivedFile, read_times: &ReadTimes) -> Result<(), Error> {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);
-        let found = blocking_on_file(&self.inbox, file, VERIFY_TIMEOUT, move || reader::stamp_and_digest(&folder, &name)).await;
+        let found = blocking_on_file(&self.inbox, file, VERIFY_TIMEOUT, move || stamp_and_digest(&folder, &name)).await;
         // An unreadable file is reported later, when the reread reaches it.
         let Ok((_, content)) = found else { return Ok(()) };
         let digest = self.files.history.digest(&entry.name, &content).await.map_err(|error| database_error(&error))?;

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::{
-    folder::{FileStamp, SizeAndMtime},
+    folder::{FileStamp, SizeAndMtime, content_of},
     name,
 };
 pub use crate::repository::history::FileRecord;
@@ -117,11 +117,6 @@ impl FilePosition {
             member => format!("{digest}/{member}#{}", self.row),
         }
     }
-}
-
-/// Returns the content hash in a digest made by [`FileHistory::digest`].
-pub fn content_of(digest: &str) -> &str {
-    digest.split_once('/').map_or(digest, |(_, content)| content)
 }
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde asks for a reference")]

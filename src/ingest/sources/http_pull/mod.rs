@@ -14,10 +14,9 @@ use super::{
     secrets, source_options,
     watermark::WatermarkFormat,
     web::{
-        client::{Client, RetryingClient, is_auth_failure, parse_http_url},
+        client::{Client, RetryingClient, is_auth_failure, parse_http_url, token::AuthOptions},
         plan::PagingPlan,
         sweep::Sweep,
-        token::AuthOptions,
     },
 };
 use crate::load::LoadConfig;

@@ -27,6 +27,7 @@ use errors::{Code, Fault};
 use formats::{BadRow, DecodedRow, options};
 use model::event::System;
 
+mod content;
 mod elements;
 mod encoded;
 mod markup;
@@ -37,8 +38,9 @@ mod service;
 #[cfg(test)]
 mod tests;
 
+use content::SoapResponse;
 use request::{Parameter, RequestTemplate};
-use response::{ResponseParser, SoapResponse, check_return_code};
+use response::{ResponseParser, check_return_code};
 use service::SoapPages;
 
 /// The service answered with a SOAP fault.

@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::{
     DOCUMENT_LIMIT, Operation, RETURN_CODE, SHAPE, SOAP_FAULT,
+    content::SoapResponse,
     elements::{ElementRowParser, is_row},
     encoded::to_literal_xml,
 };
@@ -16,18 +17,6 @@ use formats::{
     options,
     xml::{self, Document, XmlRules},
 };
-
-/// The content of a SOAP response.
-pub enum SoapResponse {
-    Document(Document),
-    /// There is nothing at `payload`, or the list is null. This is either the end of the pages or the given error.
-    Blank(Fault),
-    /// A failure reported by the service. `permanent` is true if the request is at fault, so that a retry will not help.
-    Fault {
-        permanent: bool,
-        fault: Fault,
-    },
-}
 
 /// Parses the responses of one SOAP operation.
 pub struct ResponseParser {
@@ -188,7 +177,7 @@ impl ResponseParser {
     /// the end of the pages.
     fn busy_or_denied(&self, document: &Document) -> Option<SoapResponse> {
         let (permanent, fault) = check_return_code(&self.operation, document)?;
-        (!permanent || fault.code == DENIED).then_some(SoapResponse::Fault { permanent: permanent, fault })
+        (!permanent || fault.code == DENIED).then_some(SoapResponse::Fault { permanent, fault })
     }
 }
 
@@ -267,5 +256,5 @@ fn soap_fault(operation: &Operation, fault: &Value) -> SoapResponse {
     let fault = Fault::new(SOAP_FAULT, format!("the service responded with a SOAP fault {shown}"));
     let hint =
         if permanent { "check operation, namespace and parameters" } else { "the service itself failed: ask its operator" };
-    SoapResponse::Fault { permanent: permanent, fault: fault.hint(hint) }
+    SoapResponse::Fault { permanent, fault: fault.hint(hint) }
 }

@@ -10,9 +10,11 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap};
 use url::Url;
 
 use super::{
-    Operation, SOAP_FAULT, multipart,
+    Operation, SOAP_FAULT,
+    content::SoapResponse,
+    multipart,
     request::RequestTemplate,
-    response::{ResponseParser, SoapResponse, check_return_code},
+    response::{ResponseParser, check_return_code},
 };
 use crate::{
     Error, UNREACHABLE,

@@ -1,15 +1,12 @@
 //! Per-dialect SQL for system catalog queries (tables, columns, primary keys) and session settings.
 
 use super::{
-    connection::STATEMENT_TIMEOUT,
     dialect::{Dialect, parse_version},
+    driver::STATEMENT_TIMEOUT,
 };
 
 /// The query for the version string of a MySQL-compatible server.
 pub const VERSION: &str = "SELECT CAST(VERSION() AS CHAR)";
-
-/// The pseudo-type of a PostgreSQL `citext` column whose schema, and therefore whose operators, are not in the search path.
-pub const HIDDEN_CITEXT: &str = "hidden citext";
 
 /// A catalog query about one table, and the parameters that it takes.
 pub struct CatalogQuery {

@@ -1,32 +1,22 @@
 //! The read-only connection to a source database, through a native driver or ODBC.
 
-use std::time::Duration;
-
 use sqlx::mysql::MySqlConnectOptions;
 
 use super::{
     TABLE,
     catalogue::{self, CatalogParams, CatalogQuery},
-    dialect::{Dialect, valid_type},
-    gbk,
+    dialect::{Dialect, gbk, valid_type},
     native::NativeDriver,
     odbc::Odbc,
-    order::SortProfile,
     query::Query,
+    sort_profile::SortProfile,
     table::{Column, QueryResult, Table},
 };
-use crate::{Error, UNREACHABLE};
-use errors::{Code, Fault};
+use crate::Error;
+use errors::Fault;
 use formats::options;
 use mapping::data::PackedStrings;
 use urls::multi_host;
-
-/// The source database rejected the login.
-pub const LOGIN_REFUSED: Code = Code::new(2078);
-
-/// The connect timeout. [`STATEMENT_TIMEOUT`] is the timeout for one statement.
-pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-pub const STATEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The description of the supported URLs, for error messages.
 const SUPPORTED_URLS: &str = "a URL beginning with `sqlite:`, `postgres:`, `mysql:`, `mariadb:` or `odbc:`";
@@ -184,21 +174,6 @@ fn invalid_url_error(url: &str) -> Fault {
 /// Replaces numbered parameters with ODBC's `?`. In catalog queries each number appears once, in order.
 fn unnumbered(sql: &str) -> String {
     ["$1", "$2", "$3"].iter().fold(sql.to_owned(), |sql, number| sql.replace(number, "?"))
-}
-
-/// Builds the retryable error for an unavailable database.
-pub fn unreachable(message: String) -> Error {
-    Error::Unreachable(Fault::new(UNREACHABLE, message).hint("check `url`, the network, and that the database is running"))
-}
-
-/// Builds the error for a login that the database rejected with `code`.
-pub fn login_refused(code: &str) -> Error {
-    let fault = Fault::new(LOGIN_REFUSED, format!("the database rejected the login, {code}"));
-    Error::Refused(
-        fault.hint(
-            "check user and password in `url`, and that the account is not locked and may use this database from this machine",
-        ),
-    )
 }
 
 #[cfg(test)]

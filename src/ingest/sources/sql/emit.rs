@@ -4,12 +4,7 @@ use std::time::Instant;
 
 use serde_json::Value;
 
-use super::{
-    ROW_BYTES, SqlSource, UNREADABLE_WATERMARK,
-    cursor::PollState,
-    query,
-    table::{NOT_UTF8, Table},
-};
+use super::{ROW_BYTES, SqlSource, UNREADABLE_WATERMARK, cursor::PollState, driver::NOT_UTF8, query, table::Table};
 use crate::{BadRow, Batch, Error, window::fingerprint};
 use errors::Fault;
 use formats::{ENCODING, NUL, ROW_TOO_LONG};

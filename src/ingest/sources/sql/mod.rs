@@ -25,8 +25,8 @@ mod children;
 mod connection;
 mod cursor;
 mod dialect;
+mod driver;
 mod emit;
-mod gbk;
 mod join;
 mod list;
 pub mod live;
@@ -37,6 +37,7 @@ mod page_boundary;
 mod poll;
 mod query;
 mod rescan_ranges;
+mod sort_profile;
 mod table;
 #[cfg(test)]
 mod tests;

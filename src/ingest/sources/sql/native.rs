@@ -18,10 +18,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     catalogue,
-    connection::{CONNECT_TIMEOUT, LOGIN_REFUSED, STATEMENT_TIMEOUT, login_refused, unreachable},
     dialect::Dialect,
+    driver::{CONNECT_TIMEOUT, LOGIN_REFUSED, NOT_UTF8_TEXT, STATEMENT_TIMEOUT, login_refused, unreachable},
     query::Query,
-    table::{NOT_UTF8_TEXT, QueryResult},
+    table::QueryResult,
 };
 use crate::{BATCH_BYTES, Error, REFUSED, UNREACHABLE, login_backoff::Account};
 use db::health::Incompatibility;

@@ -1,62 +1,20 @@
-//! [`SortProfile`]: properties of a table's sort order that the catalog does not give and that must be probed with queries.
+//! Probes a table's [`SortProfile`], and reads pages in an order that skips no counter.
 
 use std::{borrow::Cow, time::Instant};
 
 use super::{
-    connection::{Connection, STATEMENT_TIMEOUT},
+    connection::Connection,
     dialect::Dialect,
+    driver::STATEMENT_TIMEOUT,
     emit::CHECK_SHARE,
     query::{self, Cursor},
+    sort_profile::{PADDED_WIDTH, SortProfile},
     table::Table,
 };
 use crate::{Error, watermark::WatermarkFormat};
 use mapping::data::RowData;
 
-/// The width to which counters of different lengths are zero-padded for comparison.
-const PADDED_WIDTH: usize = 40;
-
-/// The probed sort behaviour of a table: counter padding, enum ordering and the position of NULL.
-#[derive(Debug, Clone, Default)]
-pub struct SortProfile {
-    /// A text column whose counters differ in length, so that `1000` would sort before `999`. It is zero-padded for
-    /// comparison. No index supports that, so counters of equal length are not padded.
-    pub padded: Option<String>,
-    /// An `ENUM` watermark column whose labels are times or numbers. It is ordered by label and not by declaration order.
-    enum_by_text: Option<String>,
-    /// The earliest time at which the counter lengths are probed again.
-    measure_at: Option<Instant>,
-    /// Whether the last length probe succeeded or timed out, so that repeating it early would not help.
-    is_measured: bool,
-    /// Whether the last length probe failed.
-    is_unknown: bool,
-    /// Whether NULL sorts first, for Dameng (where it is a setting) and generic databases. `None` while the table is empty.
-    is_null_first: Option<bool>,
-}
-
 impl SortProfile {
-    pub fn is_padded(&self, column: &str) -> bool {
-        self.padded.as_deref() == Some(column)
-    }
-
-    pub fn is_enum_by_text(&self, column: &str) -> bool {
-        self.enum_by_text.as_deref() == Some(column)
-    }
-
-    /// Returns a value in the form in which it is compared with `column`, zero-padded if necessary.
-    pub fn value(&self, column: &str, value: &str) -> String {
-        if self.is_padded(column) { format!("{:0>PADDED_WIDTH$}", value.trim()) } else { value.to_owned() }
-    }
-
-    /// Returns whether NULL sorts last. Standard SQL does not define it. The generic dialect assumes so unless probed, as for
-    /// the PostgreSQL family behind ODBC.
-    pub fn is_null_last(&self, dialect: Dialect) -> bool {
-        match dialect {
-            Dialect::Generic => self.is_null_first != Some(true),
-            Dialect::Dameng => self.is_null_first == Some(false),
-            _ => matches!(dialect, Dialect::Postgres | Dialect::Kingbase | Dialect::Oracle),
-        }
-    }
-
     /// Returns whether a page in string order may move the cursor past unread counters, as when `9900` follows `990`.
     fn may_skip(&self, cursor: &Cursor, rows: &[RowData], column: &str) -> bool {
         if self.padded.is_some() || self.measure_at.is_none() {

@@ -6,14 +6,8 @@
 use serde_json::Value;
 
 use super::{
-    STUCK, SqlSource,
-    children::normalize_for_join,
-    connection::Connection,
-    cursor::PollState,
-    dialect::Dialect,
-    query,
-    table::{NOT_UTF8, Table},
-    text,
+    STUCK, SqlSource, children::normalize_for_join, connection::Connection, cursor::PollState, dialect::Dialect,
+    driver::NOT_UTF8, query, table::Table, text,
 };
 use crate::{BadRow, Batch, Error, window::fingerprint};
 use errors::Fault;
@@ -110,7 +104,7 @@ impl Table {
             return Ok(None);
         }
         let cursor = query::Cursor::After(mark.clone(), after.to_vec());
-        let page = query::page(self, (column.as_str(), false), key, &cursor, None, 1);
+        let page = query::page(self, query::WatermarkColumn::plain(column), key, &cursor, None, 1);
         let result = connection.fetch(page, self.columns.len()).await?;
         Ok(self.rows(result.rows).first().map(|first| cursor_key(first, columns)))
     }

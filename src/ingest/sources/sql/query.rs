@@ -228,7 +228,7 @@ pub fn children(table: &Table, on: &str, parents: &[String], limit: usize) -> Qu
 #[cfg(test)]
 mod tests {
     use super::{
-        super::{order::SortProfile, table::Column},
+        super::{sort_profile::SortProfile, table::Column},
         *,
     };
 

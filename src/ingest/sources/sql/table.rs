@@ -1,13 +1,14 @@
 //! The definition of a source table from the database catalog, and the conversion of its query results into rows.
 
-use super::{TABLE, dialect::Dialect, gbk, order::SortProfile};
+use super::{
+    TABLE,
+    dialect::{Dialect, TABLE_ALIAS, gbk},
+    sort_profile::SortProfile,
+};
 use crate::Error;
 use errors::{Fault, nearest};
 use formats::{options, required::MISSING_COLUMN_HINT};
 use mapping::data::{Cells, ColumnNames, PackedStrings, RowData};
-
-/// The alias of the source table in every statement.
-pub const TABLE_ALIAS: &str = "source";
 
 /// The name and type of a column to read.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -216,8 +217,3 @@ impl QueryResult {
         self.rows.first()?.get(0)
     }
 }
-
-/// The marker for a value that is not valid UTF-8, which causes its row to be rejected. It is a Unicode noncharacter, so it
-/// does not occur in data.
-pub const NOT_UTF8: char = '\u{ffff}';
-pub const NOT_UTF8_TEXT: &str = "\u{ffff}";

@@ -6,8 +6,8 @@ use std::{fs, path::Path};
 use super::{
     catalogue,
     dialect::Dialect,
-    order::SortProfile,
     query::{self, Cursor, Query},
+    sort_profile::SortProfile,
     table::{Column, Table},
 };
 use crate::{Error, ObjectOptions, Position, Source};

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use url::Url;
 
-use super::token::OAuthClient;
 use crate::Error;
 use errors::{Code, Fault};
 use formats::options;
@@ -12,11 +11,13 @@ use urls::multi_host;
 
 mod retry;
 mod retry_after;
+pub mod token;
 mod transport_error;
 
 pub use retry::{
     AuthHeader, BODY_LIMIT, HttpRequest, Reply, ResponseOutcome, ResponseReader, RetryingClient, status_error, too_large,
 };
+use token::OAuthClient;
 pub use transport_error::check_certificate;
 
 /// The response is one that the adapter configures as a rejected login.
@@ -79,7 +80,7 @@ impl Client {
 
 /// Returns whether an error is an authentication or authorization failure, from the server or a proxy.
 pub fn is_auth_failure(fault: &Fault) -> bool {
-    [DENIED, super::token::REFUSED, super::token::UNUSABLE].contains(&fault.code)
+    [DENIED, token::REFUSED, token::UNUSABLE].contains(&fault.code)
         || [401, 403].into_iter().any(|status| status_error(status).message == fault.message)
 }
 

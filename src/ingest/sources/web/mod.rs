@@ -5,7 +5,6 @@ pub(super) mod last_page;
 pub mod plan;
 pub mod status;
 pub mod sweep;
-pub mod token;
 
 #[cfg(test)]
 mod tests;

@@ -34,6 +34,14 @@ const STEPS: [&str; 5] = ["已受理", "已分办", "办理中", "已办结", "�
 /// Rate per 10,000 persons with an unfinished hall request who repeat it here. Half of them state its number.
 const REPEATS_HALL_REQUEST: u64 = 7_000;
 
+/// The person who made a request, and how the platform recorded them.
+#[derive(Clone, Copy)]
+struct Applicant<'a> {
+    person: &'a Person,
+    recorded: &'a RecordedPerson,
+    linked: bool,
+}
+
 /// An earlier request made in a service hall.
 struct HallRequest {
     number: String,
@@ -104,7 +112,7 @@ impl CommunityPlatform {
             if *name == "已评价" {
                 body["score"] = json!(random.between(3, 5));
             }
-            self.step(&key, body.clone(), (person, &recorded, linked.is_some()), random, truth)?;
+            self.step(&key, body.clone(), Applicant { person, recorded: &recorded, linked: linked.is_some() }, random, truth)?;
         }
         Ok(())
     }
@@ -113,10 +121,11 @@ impl CommunityPlatform {
         &mut self,
         key: &str,
         mut body: Value,
-        (person, recorded, linked): (&Person, &RecordedPerson, bool),
+        applicant: Applicant<'_>,
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
+        let Applicant { person, recorded, linked } = applicant;
         self.deliveries += 1;
         body["deliveryId"] = json!(format!("D{:010}", self.deliveries));
         let offers = [DefectKind::ImpossibleDate, DefectKind::UnknownCode, DefectKind::UnknownDivision];

@@ -76,6 +76,13 @@ const PROVIDERS: [(&str, &str); 14] = [
     ("housing", "HOUSE"), ("industry-commerce", "BUSINESS"), ("hrss", "WAGE"),
 ];
 
+/// The provider that an item asks, and the code of the item.
+#[derive(Clone, Copy)]
+struct ItemQuery<'a> {
+    provider: &'a str,
+    code: &'a str,
+}
+
 /// The generator for `econ-verify`.
 pub struct EconVerify {
     context: SystemContext,
@@ -146,7 +153,7 @@ impl EconVerify {
         let first = random.index(PROVIDERS.len());
         for step in 0..random.index(5) + 2 {
             let (provider, code) = PROVIDERS[(first + step) % PROVIDERS.len()];
-            self.item(person, &recorded, (provider, code), request, random, truth)?;
+            self.item(person, &recorded, ItemQuery { provider, code }, request, random, truth)?;
         }
         Ok(())
     }
@@ -155,11 +162,12 @@ impl EconVerify {
         &mut self,
         person: &Person,
         recorded: &RecordedPerson,
-        (provider, code): (&str, &str),
+        query: ItemQuery<'_>,
         request: &Request,
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
+        let ItemQuery { provider, code } = query;
         self.items += 1;
         let key = self.items.to_string();
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode], random);

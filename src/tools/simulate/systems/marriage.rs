@@ -58,6 +58,13 @@ const DIVORCED_RATE: u64 = 1_000;
 /// Rate per 10,000 registered couples who had a certificate reissued.
 const REISSUED: u64 = 900;
 
+/// The two parties of a registration.
+#[derive(Clone, Copy)]
+struct Couple<'a> {
+    man: &'a Person,
+    woman: &'a Person,
+}
+
 /// The generator for `marriage`.
 pub struct Marriage {
     context: SystemContext,
@@ -83,14 +90,14 @@ impl Marriage {
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
         let Some(wedding) = wedding(pair.0, pair.1, self.context.today, random) else { return Ok(()) };
-        self.row(family, pair, "IA", wedding, random, truth)?;
+        self.row(family, Couple { man: pair.0, woman: pair.1 }, "IA", wedding, random, truth)?;
         let years = i64::from(age(wedding, self.context.today));
         let later = |years: i64, random: &mut Random| skip_weekend(days_before(wedding, -365 * years - random.between(1, 300)));
         if years > 12 && random.chance(REMARRIED_RATE) {
-            self.row(family, pair, "IB", later(4, random), random, truth)?;
-            self.row(family, pair, "IA", later(6, random), random, truth)?;
+            self.row(family, Couple { man: pair.0, woman: pair.1 }, "IB", later(4, random), random, truth)?;
+            self.row(family, Couple { man: pair.0, woman: pair.1 }, "IA", later(6, random), random, truth)?;
         } else if years > 3 && random.chance(REISSUED) {
-            self.row(family, pair, "ICA", later(2, random), random, truth)?;
+            self.row(family, Couple { man: pair.0, woman: pair.1 }, "ICA", later(2, random), random, truth)?;
         }
         Ok(())
     }
@@ -105,7 +112,7 @@ impl Marriage {
         match status::couple(family).filter(alive).filter(grown).filter(|_| covered && random.chance(DIVORCED_RATE)) {
             Some(pair) => {
                 let day = skip_weekend(days_before(self.context.today, random.between(3, 30)));
-                self.row(family, pair, "IB", day, &mut random, truth)
+                self.row(family, Couple { man: pair.0, woman: pair.1 }, "IB", day, &mut random, truth)
             }
             None => Ok(()),
         }
@@ -114,12 +121,13 @@ impl Marriage {
     fn row(
         &mut self,
         family: &Family,
-        (man, woman): (&Person, &Person),
+        couple: Couple<'_>,
         business: &str,
         day: Date,
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
+        let Couple { man, woman } = couple;
         self.rows += 1;
         let key = format!("{}{:09}", family.place.county(), self.rows);
         let his = RecordedPerson::draw(&man.who, QUIRKS, random);

@@ -33,6 +33,15 @@ const DISEASES: [&str; 8] = ["I63.9", "I25.1", "J18.9", "E11.9", "N18.0", "K80.2
 
 const HOSPITAL_NAMES: [&str; 4] = ["人民医院", "中医院", "第二医院", "社区卫生服务中心"];
 
+/// One stay in a hospital.
+#[derive(Clone, Copy)]
+struct Stay<'a> {
+    hospital: &'a str,
+    visit: &'a str,
+    admitted: Date,
+    discharged: Date,
+}
+
 /// The generator for `med-aid`.
 pub struct MedAid {
     context: SystemContext,
@@ -73,11 +82,11 @@ impl MedAid {
         let admitted = days_before(discharged, random.between(2, 20));
         let bill = bill(category, &mut random);
         let visit = format!("ZY{}{:08}", compact(admitted), person.who.no);
-        let dates = (admitted, discharged);
         let hospital = hospital(county, random.below(HOSPITALS));
+        let stay = Stay { hospital: &hospital, visit: &visit, admitted, discharged };
         let reversed = kind.is_none() && !planted && random.chance(300);
         let flag = if reversed { "01" } else { "00" };
-        self.row(person, &recorded, category, (&hospital, &visit, "settle"), dates, bill, flag, kind, &mut random, truth)?;
+        self.row(person, &recorded, category, stay, "settle", bill, flag, kind, &mut random, truth)?;
         if planted {
             let key = format!("{hospital}{visit}1");
             truth.alert("R5", &person.who, &RowRef { system: SLUG, object: "SETTLE", key: &key, ..RowRef::default() })?;
@@ -86,18 +95,7 @@ impl MedAid {
             let Bill { total, in_scope, basic, critical, aid } = bill;
             let reversal = Bill { total: -total, in_scope: -in_scope, basic: -basic, critical: -critical, aid: -aid };
             let flag = random.pick(&["02", "02", "02", ""]);
-            self.row(
-                person,
-                &recorded,
-                category,
-                (&hospital, &visit, "reverse"),
-                dates,
-                reversal,
-                flag,
-                None,
-                &mut random,
-                truth,
-            )?;
+            self.row(person, &recorded, category, stay, "reverse", reversal, flag, None, &mut random, truth)?;
         }
         Ok(())
     }
@@ -108,14 +106,15 @@ impl MedAid {
         person: &Person,
         recorded: &RecordedPerson,
         category: &str,
-        (hospital, visit, call): (&str, &str, &str),
-        (admitted, discharged): (Date, Date),
+        stay: Stay<'_>,
+        call: &str,
         bill: Bill,
         flag: &str,
         kind: Option<DefectKind>,
         random: &mut Random,
         truth: &mut GroundTruth,
     ) -> Result<(), Error> {
+        let Stay { hospital, visit, admitted, discharged } = stay;
         let off = i64::from(kind == Some(DefectKind::WrongSum));
         let personal = bill.total - bill.basic - bill.critical - bill.aid + off;
         let discharge =

@@ -47,7 +47,7 @@ impl BatchProcessor {
 /// Whether records of a file read at `read_at` may still be waiting for a router. A time in the future comes from a wrong clock.
 async fn may_be_waiting(store: &Store, read_at: Option<i64>, now: i64) -> Result<bool, Error> {
     let Some(read_at) = read_at.filter(|at| *at <= now + REPORT_LAG_MS) else { return Ok(false) };
-    crate::foreign::db::may_hold_old_records(store, now - REPORT_EXPIRY_MS, read_at + REPORT_LAG_MS, read_at + AGE_TOLERANCE_MS)
+    db::repository::record_queues_may_hold(store, now - REPORT_EXPIRY_MS, read_at + REPORT_LAG_MS, read_at + AGE_TOLERANCE_MS)
         .await
 }
 

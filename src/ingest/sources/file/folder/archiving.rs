@@ -6,8 +6,7 @@ use std::{
     time::Duration,
 };
 
-use super::{DropFolder, FileStamp, SizeAndMtime, written};
-use crate::file::{grown_after_archive::original_name, reader, state::content_of};
+use super::{DropFolder, FileStamp, SizeAndMtime, content_of, original_name, stamp_and_digest, written};
 use files::{durable, permissions};
 use formats::sidecar::DIGEST_SUFFIX_LEN;
 
@@ -82,8 +81,7 @@ impl DropFolder {
         }
         let stamps = || pair.iter().zip(&moved).map(|((_, read), (_, now))| (read, now));
         // Where a move is a copy, as on an object store, the mtime changes. Compare the content then.
-        let has_content =
-            |name: &String| reader::stamp_and_digest(&archive, name).is_ok_and(|(_, found)| found == content_of(digest));
+        let has_content = |name: &String| stamp_and_digest(&archive, name).is_ok_and(|(_, found)| found == content_of(digest));
         let is_read = stamps().all(|(read, now)| read == now)
             || (stamps().all(|(read, now)| read.0 == now.0) && names.last().is_some_and(has_content));
         if is_read {
@@ -200,7 +198,7 @@ mod tests {
             };
             write("a.dbf", "old", 1);
             write("a.fpt", "old", 1);
-            let (_, digest) = reader::stamp_and_digest(&drop, "a.dbf").unwrap();
+            let (_, digest) = stamp_and_digest(&drop, "a.dbf").unwrap();
             let pair = drop.pair_if_unchanged(&finished_file(&drop, "a.dbf", &digest)).unwrap().unwrap();
             write("a.dbf", "old", 2);
             write("a.fpt", memo, 2);

@@ -14,7 +14,7 @@ use encoding_rs::GB18030;
 use tokio::time::Instant;
 
 use super::{DropFolder, ScannedFile};
-use crate::file::{FOLDER, archive::decode_file_name, complete::MARKER};
+use crate::file::{FOLDER, archive::decode_file_name, folder::MARKER};
 use files::{durable, permissions};
 use formats::{glob::matches, sidecar::SidecarIndex};
 

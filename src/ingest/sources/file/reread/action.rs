@@ -6,8 +6,8 @@ use super::{FileRereader, entry::ArchivedFile};
 use crate::file::{
     DONE, DropFolder, Error, NextFile, QUARANTINE, STEP_TIMEOUT, VERIFY_TIMEOUT, blocking, blocking_on_file, database_error,
     duplicate_content::DuplicateVerdict,
+    folder::stamp_and_digest,
     name::compare_dates,
-    reader,
     state::{FilePosition, FileRecord},
 };
 use formats::{
@@ -33,7 +33,7 @@ impl FileRereader {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);
         let dry_run = self.scope.dry_run;
-        let identify = move || match reader::stamp_and_digest(&folder, &name) {
+        let identify = move || match stamp_and_digest(&folder, &name) {
             // A file that the hub may not read is not missing. Report the error to the requester.
             Err(error) if !dry_run && is_disk_failure(&error) => Err(error),
             found => unless_gone(found),

@@ -10,7 +10,7 @@ use std::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    file::{DONE, grown_after_archive::original_name},
+    file::{DONE, folder::original_name},
     repository::history::FileRead,
 };
 use files::{durable, permissions};

@@ -8,7 +8,10 @@ use std::time::Duration;
 use super::{RemoteStat, SettledFile, SftpConnection, SftpFetcher};
 use crate::{
     Error,
-    file::complete::{MARKER, POLL, UploadOutcome, quiet_period},
+    file::{
+        complete::{POLL, UploadOutcome, quiet_period},
+        folder::MARKER,
+    },
 };
 use formats::glob::matches;
 use model::clock;

@@ -5,7 +5,7 @@
 
 use serde_json::{Map, Value};
 
-use super::{SHAPE, response::SoapResponse};
+use super::{SHAPE, content::SoapResponse};
 use errors::Fault;
 use formats::{
     BadRow, DecodedRow,

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::super::{
     Operation,
-    response::{ResponseParser, SoapResponse, check_return_code},
+    content::SoapResponse,
+    response::{ResponseParser, check_return_code},
 };
 use formats::options;
 

@@ -2,10 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::super::{
-    Operation,
-    response::{ResponseParser, SoapResponse},
-};
+use super::super::{Operation, content::SoapResponse, response::ResponseParser};
 use formats::options;
 
 const ENCODED: &str = "s:encodingStyle='http://schemas.xmlsoap.org/soap/encoding/'";

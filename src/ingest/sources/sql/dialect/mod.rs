@@ -2,8 +2,15 @@
 
 use serde::Deserialize;
 
+pub mod gbk;
 mod parameter;
 mod text;
+
+/// The pseudo-type of a PostgreSQL `citext` column whose schema, and therefore whose operators, are not in the search path.
+pub const HIDDEN_CITEXT: &str = "hidden citext";
+
+/// The alias of the source table in every statement.
+pub const TABLE_ALIAS: &str = "source";
 
 /// The SQL dialect of a source database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]

@@ -1,10 +1,7 @@
 //! Converts string parameters to the type of the column that they are compared with.
 
-use super::{Dialect, is_bytes, is_number};
-use crate::{
-    sql::{catalogue::HIDDEN_CITEXT, gbk},
-    watermark::{self, WatermarkFormat},
-};
+use super::{Dialect, HIDDEN_CITEXT, gbk, is_bytes, is_number};
+use crate::watermark::{self, WatermarkFormat};
 
 impl Dialect {
     /// Returns the SQL expression that casts a string parameter to the column's type, so that comparisons use the column's

@@ -3,8 +3,7 @@
 //! Where possible the database does the cast, because it knows its own types (decimals, zero dates, `infinity`). Only numbers
 //! that are binary floats at the source pass through a float here ([`Dialect::normalize_value`]).
 
-use super::{Dialect, is_bytes, is_number};
-use crate::sql::table::TABLE_ALIAS;
+use super::{Dialect, TABLE_ALIAS, is_bytes, is_number};
 
 impl Dialect {
     /// Returns the quoted column reference for a `SELECT`. For SQLite it is qualified with the table, because SQLite treats
@@ -32,7 +31,7 @@ impl Dialect {
         }
     }
 
-    /// Returns the expression that selects the raw bytes of a GBK column, in the form that [`crate::sql::gbk::read`]
+    /// Returns the expression that selects the raw bytes of a GBK column, in the form that [`super::gbk::read`]
     /// expects.
     ///
     /// SQLite returns them as hex. Other databases return Latin-1, with one character per byte. MySQL columns declared as GBK

@@ -2,7 +2,7 @@
 
 use sqlx::{Decode, Row, Sqlite, TypeInfo, ValueRef, sqlite::SqliteRow};
 
-use crate::sql::table::NOT_UTF8_TEXT;
+use crate::sql::driver::NOT_UTF8_TEXT;
 use mapping::data::PackedStrings;
 
 /// Converts each value according to its own storage class. SQLite can store numbers, blobs and invalid UTF-8 in text columns.

@@ -75,7 +75,7 @@ impl Odbc {
         let text = format!("{};", text.trim_end_matches(';'));
         Ok(Self {
             #[cfg(feature = "odbc")]
-            account: Account::new(user(&text), &[text.as_str()], |fault| fault.code == super::connection::LOGIN_REFUSED),
+            account: Account::new(user(&text), &[text.as_str()], |fault| fault.code == super::driver::LOGIN_REFUSED),
             login: Arc::new(worker_login::Login { text, dialect, detects_dialect }),
             #[cfg(feature = "odbc")]
             worker: Arc::default(),
@@ -151,12 +151,12 @@ impl Odbc {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => {
                 self.abandon_worker();
-                Err(super::connection::unreachable("the ODBC worker thread ended unexpectedly".to_owned()))
+                Err(super::driver::unreachable("the ODBC worker thread ended unexpectedly".to_owned()))
             }
             Err(_) => {
                 self.abandon_worker();
                 let seconds = worker::CALL_TIMEOUT.as_secs();
-                Err(super::connection::unreachable(format!("the ODBC driver did not return within {seconds} s")))
+                Err(super::driver::unreachable(format!("the ODBC driver did not return within {seconds} s")))
             }
         }
     }
@@ -174,7 +174,7 @@ impl Odbc {
             Some(true) => Ok(()),
             _ => {
                 *worker = None;
-                Err(super::connection::unreachable("the ODBC worker thread ended unexpectedly".to_owned()))
+                Err(super::driver::unreachable("the ODBC worker thread ended unexpectedly".to_owned()))
             }
         }
     }

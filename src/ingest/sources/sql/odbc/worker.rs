@@ -20,8 +20,8 @@ use crate::{
     BATCH_BYTES, Error, REFUSED,
     sql::{
         ROW_BYTES, catalogue,
-        connection::{CONNECT_TIMEOUT, STATEMENT_TIMEOUT, login_refused, unreachable},
         dialect::Dialect,
+        driver::{CONNECT_TIMEOUT, STATEMENT_TIMEOUT, login_refused, unreachable},
         query::Query,
         table::QueryResult,
     },
@@ -209,7 +209,7 @@ fn cell(row: &mut CursorRow<'_>, column: u16) -> Result<Option<String>, Error> {
         }
     }
     // An unpaired surrogate becomes the marker for invalid text.
-    Ok(Some(String::from_utf16(&units).unwrap_or_else(|_| crate::sql::table::NOT_UTF8.to_string())))
+    Ok(Some(String::from_utf16(&units).unwrap_or_else(|_| crate::sql::driver::NOT_UTF8.to_string())))
 }
 
 fn columns(connection: &Connection<'_>, schema: &str, table: &str) -> Result<QueryResult, Error> {

@@ -1,7 +1,10 @@
 //! Builds `WHERE` conditions that compare columns the way their database sorts them. Values are bound as parameters.
 
 use super::{
-    super::{catalogue::HIDDEN_CITEXT, dialect::Dialect, table::Table},
+    super::{
+        dialect::{Dialect, HIDDEN_CITEXT},
+        table::Table,
+    },
     NULL,
 };
 

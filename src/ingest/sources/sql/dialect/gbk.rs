@@ -5,7 +5,8 @@
 
 use encoding_rs::{GB18030, WINDOWS_1252};
 
-use super::{dialect::Dialect, table::NOT_UTF8};
+use super::Dialect;
+use crate::sql::driver::NOT_UTF8;
 
 /// Decodes a value selected with [`Dialect::as_gbk`]. Invalid GBK gives a marker that causes the row to be rejected.
 pub fn read(dialect: Dialect, text: &str) -> String {

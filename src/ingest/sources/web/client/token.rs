@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::{sync::Mutex, time::Instant};
 use url::{Url, form_urlencoded};
 
-use super::client::{AuthHeader, ClientAuth, HttpRequest, Reply, ResponseOutcome, RetryingClient, parse_http_url};
+use super::{AuthHeader, ClientAuth, HttpRequest, Reply, ResponseOutcome, RetryingClient, parse_http_url};
 use crate::{Error, login_backoff::Account};
 use errors::{Code, Fault};
 use files::json::{self, Limits};
