@@ -91,6 +91,7 @@ impl Global {
         store.migrate().await.map_err(|error| error.fault())?;
         let index = person_index(&config, &store, &keys)?;
         index.check_keys().await.map_err(|error| error.fault())?;
+        runtime::upgrade::run_for_stewardship(&store, &index).await.map_err(|error| error.fault())?;
         Ok(StewardshipService { store, index, keys })
     }
 }

@@ -28,9 +28,11 @@ const STEPS: &[Step] = &[
         run: |hub| Box::pin(verification::upgrade::fill_query_delivery_ids(hub.store, hub.keys)),
     },
     Step { name: "ledger.count_outstanding_deliveries", run: |hub| Box::pin(outstanding::count_deliveries(hub.store)) },
-    Step { name: "identity.log_old_merges", run: |hub| Box::pin(identity::upgrade::log_old_merges(hub.index)) },
+    Step { name: LOG_OLD_MERGES, run: |hub| Box::pin(identity::upgrade::log_old_merges(hub.index)) },
     Step { name: "identity.index_zero_numbers", run: |hub| Box::pin(identity::upgrade::index_zero_numbers(hub.index)) },
 ];
+
+const LOG_OLD_MERGES: &str = "identity.log_old_merges";
 
 /// How long the other processes wait for the owner of a step after its last renewal.
 const LEASE: Duration = Duration::from_secs(15);
@@ -67,6 +69,19 @@ pub fn run(context: StepContext<'_>) -> Pending<'_, ()> {
             run_once(context.store, step.name, (step.run)(context)).await?;
         }
         Ok(())
+    })
+}
+
+/// Runs the one step that splits and undos depend on, for commands that open the person index without a hub.
+///
+/// # Errors
+/// The database or the step failed.
+pub fn run_for_stewardship<'a>(store: &'a Store, index: &'a StoreIndex) -> Pending<'a, ()> {
+    Box::pin(async move {
+        if repository::finished_upgrade_steps(store).await?.iter().any(|name| name == LOG_OLD_MERGES) {
+            return Ok(());
+        }
+        run_once(store, LOG_OLD_MERGES, Box::pin(identity::upgrade::log_old_merges(index))).await
     })
 }
 
