@@ -3,7 +3,6 @@
 //! Each record is republished to the router on its key's partition, addressed to that partner only. It therefore stays
 //! ordered with new changes to the same object, and the router drops it if a newer version has arrived.
 
-mod foreign;
 pub mod rekey;
 pub mod repository;
 mod sender;

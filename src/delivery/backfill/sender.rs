@@ -287,7 +287,7 @@ impl BackfillSender {
     /// Advances the job once the routers have processed the batch. If the batch is dropped here, it is read again from the
     /// job's saved position.
     async fn await_routing(&self, batch: InFlightBatch, progress: &mut JobProgress) -> Result<StepOutcome, Error> {
-        if !batch.sent.is_empty() && !crate::foreign::ledger::are_all_routed(&self.store, &batch.sent).await? {
+        if !batch.sent.is_empty() && !ledger::repository::arrival::are_all_routed(&self.store, &batch.sent).await? {
             let step = step_while_waiting(batch.began);
             if step == StepOutcome::Busy || !self.are_queues_empty().await? {
                 progress.unrouted = Some(batch);
@@ -329,7 +329,7 @@ impl BackfillSender {
 
     /// Returns whether all these records were delivered or dead-lettered.
     async fn are_settled(&self, sent: &[Occurrence]) -> Result<bool, Error> {
-        Ok(sent.is_empty() || crate::foreign::ledger::are_all_settled(&self.store, sent).await?)
+        Ok(sent.is_empty() || ledger::repository::arrival::are_all_settled(&self.store, sent).await?)
     }
 }
 

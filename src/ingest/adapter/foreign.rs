@@ -1,44 +1,5 @@
 //! Statements on the tables of other crates.
 
-pub mod ledger {
-    use db::{Arg, Error, Store, Tx};
-    use model::event::Occurrence;
-    // BEGIN ledger
-    /// Records in `push_counted` that occurrences are counted, each with its order key. Returns those that were not counted before.
-    pub async fn insert_counted(tx: &mut Tx, occurrences: &[(&Occurrence, i64)]) -> Result<Vec<String>, Error> {
-        let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
-               ON CONFLICT DO NOTHING RETURNING occurrence";
-        Ok(tx.read(sql, &[Arg::rows(occurrences)]).await?.iter().map(|row| row.text(0)).collect())
-    }
-
-    /// Returns the counted occurrences among these whose order key is at least `min_order_key`, each with that key.
-    pub async fn counted_order_keys(
-        store: &Store,
-        occurrences: &[String],
-        min_order_key: i64,
-    ) -> Result<Vec<(String, i64)>, Error> {
-        let sql = "SELECT occurrence, at FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND at >= $2";
-        let rows = store.read(sql, &[Arg::rows(occurrences), min_order_key.into()]).await?;
-        Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
-    }
-
-    /// Returns the occurrences among these that have an arrival, in any state.
-    pub async fn with_arrival(store: &Store, occurrences: &[&str]) -> Result<Vec<String>, Error> {
-        let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-        let rows: serde_json::Value = occurrences.iter().map(|occurrence| serde_json::json!([occurrence])).collect();
-        Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.text(0)).collect())
-    }
-
-    /// Deletes the rejected arrivals among these occurrences, and returns the book date of each.
-    pub async fn delete_rejected_arrivals(tx: &mut Tx, occurrences: &[&str]) -> Result<Vec<String>, Error> {
-        let sql = "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) \
-               AND COALESCE(state = 'rejected', FALSE) RETURNING bookdate";
-        let rows: serde_json::Value = occurrences.iter().map(|occurrence| serde_json::json!([occurrence])).collect();
-        Ok(tx.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.text(0)).collect())
-    }
-    // END
-}
-
 pub mod dead_letters {
     use db::{Arg, Error, Row, Store};
     use dead_letters::json_ids;
@@ -196,4 +157,3 @@ pub mod versions {
     }
     // END
 }
-

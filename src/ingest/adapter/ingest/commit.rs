@@ -132,7 +132,7 @@ pub(crate) async fn count_new_occurrences(tx: &mut Tx, events: &[Event]) -> Resu
 /// a gap in reconciliation.
 pub(crate) async fn insert_new_occurrences(tx: &mut Tx, records: &[(&Event, i64)]) -> Result<Vec<String>, Error> {
     let occurrences: Vec<_> = records.iter().map(|(event, order_key)| (&event.occurrence, *order_key)).collect();
-    crate::foreign::ledger::insert_counted(tx, &occurrences).await
+    ledger::repository::arrival::insert_counted(tx, &occurrences).await
 }
 
 /// Advances the position with a compare-and-swap against `previous`. This fails if another reader, such as a previous process

@@ -180,7 +180,7 @@ impl PriorState {
             return Ok(());
         }
         let occurrences: Vec<String> = entries.iter().filter_map(occurrence_of).collect();
-        let counted = crate::foreign::ledger::counted_order_keys(store, &occurrences, MIN_ORDER_KEY).await?;
+        let counted = ledger::repository::arrival::counted_order_keys(store, &occurrences, MIN_ORDER_KEY).await?;
         let order_keys: FxHashMap<String, i64> = counted.into_iter().collect();
         for line in entries {
             let Some(object) = objects.get(&line.event_id) else { continue };

@@ -205,7 +205,7 @@ async fn replace(tx: &mut Tx, dead_letter_ids: &[String], days: &mut DailyCounts
     let ids: Vec<&str> = dead_letter_ids.iter().map(String::as_str).collect();
     let closed = replayed::close(tx, &ids, CloseReason::Replaced(CLOSE_REASON)).await?;
     let occurrences: Vec<&str> = closed.iter().map(|dead_letter| dead_letter.occurrence.as_str()).collect();
-    for bookdate in crate::foreign::ledger::delete_rejected_arrivals(tx, &occurrences).await? {
+    for bookdate in ledger::repository::arrival::delete_rejected_arrivals(tx, &occurrences).await? {
         days.entry(bookdate).or_default().0 -= 1;
     }
     let entry = |dead_letter: ClosedDeadLetter| Entry {

@@ -221,6 +221,52 @@ pub async fn link_new_person_events(tx: &mut Tx, links: &BTreeSet<(String, Strin
     Ok(tx.read(sql, &[Arg::rows(links)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
+/// Records in `push_counted` that occurrences are counted, each with its order key. Returns those that were not counted before.
+pub async fn insert_counted(tx: &mut Tx, occurrences: &[(&Occurrence, i64)]) -> Result<Vec<String>, Error> {
+    let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
+           ON CONFLICT DO NOTHING RETURNING occurrence";
+    Ok(tx.read(sql, &[Arg::rows(occurrences)]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns the counted occurrences among these whose order key is at least `min_order_key`, each with that key.
+pub async fn counted_order_keys(store: &Store, occurrences: &[String], min_order_key: i64) -> Result<Vec<(String, i64)>, Error> {
+    let sql = "SELECT occurrence, at FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND at >= $2";
+    let rows = store.read(sql, &[Arg::rows(occurrences), min_order_key.into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Returns the occurrences among these that have an arrival, in any state.
+pub async fn with_arrival(store: &Store, occurrences: &[&str]) -> Result<Vec<String>, Error> {
+    let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
+    let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
+    Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Deletes the rejected arrivals among these occurrences, and returns the book date of each.
+pub async fn delete_rejected_arrivals(tx: &mut Tx, occurrences: &[&str]) -> Result<Vec<String>, Error> {
+    let sql = "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) \
+           AND COALESCE(state = 'rejected', FALSE) RETURNING bookdate";
+    let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
+    Ok(tx.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns whether the routers have recorded all these occurrences. A message that the broker dead-lettered counts as handled,
+/// although no router recorded it.
+pub async fn are_all_routed(store: &Store, occurrences: &[Occurrence]) -> Result<bool, Error> {
+    let sql = "SELECT value ->> 0 FROM {rows} LEFT JOIN arrival ON occurrence = value ->> 0 \
+                    WHERE occurrence IS NULL OR state = 'early' AND parked = 0 LIMIT 1";
+    let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
+    Ok(store.read(sql, &[(&rows).into()]).await?.is_empty())
+}
+
+/// Returns whether none of these occurrences has open deliveries. An occurrence without an arrival counts as settled, because
+/// dead letter replay and retention both delete arrivals.
+pub async fn are_all_settled(store: &Store, occurrences: &[Occurrence]) -> Result<bool, Error> {
+    let sql = "SELECT value ->> 0 FROM {rows} CROSS JOIN arrival WHERE occurrence = value ->> 0 AND open > parked LIMIT 1";
+    let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
+    Ok(store.read(sql, &[(&rows).into()]).await?.is_empty())
+}
+
 /// Stores `(person key, event id)` pairs, using the keys that the receivers get.
 pub async fn name_persons(tx: &mut Tx, mut named: BTreeSet<(&str, &str)>) -> Result<(), Error> {
     named.retain(|(person, _)| !person.is_empty());

@@ -41,7 +41,8 @@ impl PriorState {
             return Ok(());
         }
         let occurrences: Vec<&str> = ties.iter().flat_map(|tie| &tie.row_occurrences).map(Occurrence::as_str).collect();
-        let arrived: FxHashSet<String> = crate::foreign::ledger::with_arrival(store, &occurrences).await?.into_iter().collect();
+        let arrived: FxHashSet<String> =
+            ledger::repository::arrival::with_arrival(store, &occurrences).await?.into_iter().collect();
         let mut objects = FxHashMap::default();
         for tie in ties {
             if !tie.row_occurrences.iter().any(|one| arrived.contains(one.as_str())) {
