@@ -7,9 +7,9 @@ use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::foreign::dead_letters::{UnmappedRow, UnmappedRowFilter, unmapped_rows};
 use crate::row_dead_letters::{DEAD_LETTER_ORIGIN_PREFIX, take_mapping_context};
 use db::Store;
+use dead_letters::repository::{UnmappedRow, UnmappedRowFilter, unmapped_rows};
 use errors::Fault;
 use mapping::{Row, required::Column};
 use model::{clock, event::System};

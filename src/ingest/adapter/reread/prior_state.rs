@@ -138,7 +138,7 @@ impl PriorState {
         if not_arrived.is_empty() {
             return Ok(());
         }
-        let attempts = crate::foreign::dead_letters::routing_attempts(store, &not_arrived).await?;
+        let attempts = dead_letters::repository::routing_attempts(store, &not_arrived).await?;
         let failed = attempts.iter().filter(|attempt| !attempt.is_replayed_or_rejected);
         let failed: FxHashSet<&str> = failed.map(|attempt| attempt.event_id.as_str()).collect();
         let arrived = attempts.iter().filter(|attempt| failed.contains(attempt.event_id.as_str()));
@@ -227,7 +227,7 @@ impl PriorState {
 
     async fn load_dead_letters(&mut self, store: &Store, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
         let ids: Vec<&str> = ids.collect();
-        let found = crate::foreign::dead_letters::rejected_source_rows(store, &ids).await?;
+        let found = dead_letters::repository::rejected_source_rows(store, &ids).await?;
         self.dead_letters =
             found.into_iter().map(|row| (row.id, RowDeadLetter { bookdate: row.bookdate, order_key: row.ordinal })).collect();
         Ok(())

@@ -37,7 +37,7 @@ impl Rejected {
     ) -> Result<Self, Error> {
         let partitions: Vec<&str> = partitions.iter().map(String::as_str).collect();
         let mut rejected = Self::default();
-        crate::foreign::dead_letters::visit_router_rejections(store, &partitions, PAGE_SIZE, |dead_letter| {
+        dead_letters::repository::visit_router_rejections(store, &partitions, PAGE_SIZE, |dead_letter| {
             let Ok(event) = serde_json::from_slice::<Event>(&db::sealed::open(keys, dead_letter.body)?) else { return Ok(()) };
             let object = event.object_id();
             if objects.contains(object.as_str()) {
