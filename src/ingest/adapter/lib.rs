@@ -7,7 +7,6 @@ mod backpressure;
 mod concurrency_limit;
 pub mod event;
 mod finalize_load;
-mod foreign;
 pub mod golden;
 pub mod ingest;
 pub mod intake;

@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 use rustc_hash::FxHashMap;
 use time::{Duration, OffsetDateTime};
 
-use crate::foreign::versions::{LatestSequence, latest_sequences};
 use crate::{
     event::EventMaker,
     spec::{AdapterSpec, FileNameCache},
@@ -29,6 +28,7 @@ use sources::{
     Batch,
     load::{self, reappeared},
 };
+use versions::repository::objects::{LatestSequence, latest_sequences};
 
 /// A row belongs to an object that the adapter does not have.
 const UNKNOWN_OBJECT: Code = Code::new(3040);

@@ -63,7 +63,7 @@ async fn latest_event_ids(store: &Store, objects: Vec<&str>) -> Result<FxHashMap
     if objects.is_empty() {
         return Ok(FxHashMap::default());
     }
-    let events = crate::foreign::versions::latest_events(store, &objects).await?;
+    let events = versions::repository::objects::latest_events(store, &objects).await?;
     Ok(events.into_iter().map(|latest| (latest.object_id, latest.event_id)).collect())
 }
 

@@ -127,7 +127,7 @@ impl BatchProcessor {
         if latest.is_empty() {
             return Ok(());
         }
-        crate::foreign::versions::append_to_content_keys(&self.reader.store, &latest, REDELIVERY_MARKER).await
+        versions::repository::objects::append_to_content_keys(&self.reader.store, &latest, REDELIVERY_MARKER).await
     }
 
     async fn commit(&mut self, job: &RereadJob, batch: &Batch, parts: &ClassifiedBatch, next: &Value) -> Result<(), Error> {

@@ -19,5 +19,5 @@ pub(super) async fn awaiting_answer(store: &Store, items: &mut [Item], prior: &P
     if early.is_empty() {
         return Ok(FxHashSet::default());
     }
-    Ok(crate::foreign::versions::payments_awaiting_answer(store, &early).await?.into_iter().collect())
+    Ok(versions::repository::objects::payments_awaiting_answer(store, &early).await?.into_iter().collect())
 }
