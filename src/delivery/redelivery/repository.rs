@@ -185,3 +185,65 @@ pub async fn resent_after(store: &Store, time: i64) -> Result<Vec<(String, i64)>
     let rows = store.read_if_exists("astray", sql, &[time.into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
+
+/// A partner's request to resend a delivery, as the partner API shows it.
+pub struct ResendSummary {
+    pub id: String,
+    pub state: String,
+    pub requested_at: i64,
+}
+
+/// Lists the resend requests of one delivery after the given time and ID, oldest first.
+pub async fn resends_of_delivery(
+    store: &Store,
+    partner: &str,
+    delivery_id: &str,
+    after_at: i64,
+    after_id: &str,
+    limit: i64,
+) -> Result<Vec<ResendSummary>, Error> {
+    let sql = "SELECT id, state, at FROM partner_resend WHERE partner = $1 AND delivery_id = $2 AND (at, id) > ($3, $4) \
+               ORDER BY at, id LIMIT $5";
+    let rows = store.read(sql, &[partner.into(), delivery_id.into(), after_at.into(), after_id.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| ResendSummary { id: row.text(0), state: row.text(1), requested_at: row.int(2) }).collect())
+}
+
+/// Returns whether a resend with this ID was requested before the time `before`.
+pub async fn has_resend_before(store: &Store, id: &str, before: i64) -> Result<bool, Error> {
+    let sql = "SELECT r.id FROM partner_resend r WHERE r.id = $1 AND r.at < $2 LIMIT 1";
+    Ok(!store.read(sql, &[id.into(), before.into()]).await?.is_empty())
+}
+
+/// Requests the resend of one delivery. An existing request with this ID is left unchanged.
+pub async fn request_resend(store: &Store, id: &str, partner: &str, delivery_id: &str) -> Result<(), Error> {
+    let sql =
+        "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ($1, $2, $3, 'open', $4) ON CONFLICT DO NOTHING";
+    store.write(sql, &[id.into(), partner.into(), delivery_id.into(), clock::millis().into()]).await.map(drop)
+}
+
+/// The deliveries to a partner from the time `from` up to, but not including, `to`.
+#[derive(Clone, Copy)]
+pub struct ReplayRange<'a> {
+    pub partner: &'a str,
+    pub from: i64,
+    pub to: i64,
+}
+
+/// Returns whether a replay with this ID requested a delivery of the range before the time `before`.
+pub async fn has_replay_before(store: &Store, id: &str, before: i64, range: ReplayRange<'_>) -> Result<bool, Error> {
+    let sql = "SELECT r.id FROM partner_sent s CROSS JOIN partner_resend r \
+               WHERE s.partner = $3 AND s.at >= $4 AND s.at < $5 AND r.id = $1 || '-' || s.delivery_id AND r.at < $2 LIMIT 1";
+    let args = [id.into(), before.into(), range.partner.into(), range.from.into(), range.to.into()];
+    Ok(!store.read(sql, &args).await?.is_empty())
+}
+
+/// Requests the resend of every stored copy in the range. The request IDs are derived from `id` and the delivery, so a repeat
+/// adds no rows.
+pub async fn request_replay(store: &Store, id: &str, range: ReplayRange<'_>) -> Result<(), Error> {
+    // SQLite accepts `ON CONFLICT` after a SELECT only if the SELECT has a WHERE clause, as this one does.
+    let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
+               SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \
+               WHERE partner = $1 AND at >= $2 AND at < $3 ON CONFLICT DO NOTHING";
+    let args = [range.partner.into(), range.from.into(), range.to.into(), id.into(), clock::millis().into()];
+    store.write(sql, &args).await.map(drop)
+}
