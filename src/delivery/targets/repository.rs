@@ -234,3 +234,62 @@ pub async fn open_files_by_partner(store: &Store, since: i64, until: i64, due_be
         .map(|row| OpenFiles { partner: row.text(0), files: row.int(1), first: row.text(2), rejected: row.int(3) })
         .collect())
 }
+
+/// A webhook URL that a partner has registered and not removed.
+pub struct RegisteredEndpoint {
+    pub id: String,
+    pub url: String,
+    pub state: String,
+    /// The encrypted signing secret.
+    pub secret: String,
+    /// The second encrypted secret during a rotation, otherwise empty.
+    pub next_secret: String,
+}
+
+fn registered_endpoint(row: &Row) -> RegisteredEndpoint {
+    RegisteredEndpoint { id: row.text(0), url: row.text(1), state: row.text(2), secret: row.text(3), next_secret: row.text(4) }
+}
+
+/// Lists a partner's registered endpoints, oldest first.
+pub async fn list_endpoints(store: &Store, partner: &str) -> Result<Vec<RegisteredEndpoint>, Error> {
+    let sql = "SELECT id, url, state, secret, next_secret FROM partner_endpoint WHERE partner = $1 AND state <> 'removed' ORDER BY at, id";
+    Ok(store.read(sql, &[partner.into()]).await?.iter().map(registered_endpoint).collect())
+}
+
+/// Loads one registered endpoint of a partner.
+pub async fn find_endpoint(store: &Store, partner: &str, id: &str) -> Result<Option<RegisteredEndpoint>, Error> {
+    let sql =
+        "SELECT id, url, state, secret, next_secret FROM partner_endpoint WHERE partner = $1 AND id = $2 AND state <> 'removed'";
+    Ok(store.read(sql, &[partner.into(), id.into()]).await?.first().map(registered_endpoint))
+}
+
+/// Makes an endpoint the partner's only one, under a lock that lasts until the commit. Returns false if it was already active.
+pub async fn replace_endpoint(tx: &mut Tx, partner: &str, id: &str, url: &str, encrypted_secret: &str) -> Result<bool, Error> {
+    tx.lock_named(&format!("endpoints of {partner}")).await?;
+    let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id <> $2";
+    tx.execute(sql, &[partner.into(), id.into()]).await?;
+    let sql = "INSERT INTO partner_endpoint (id, partner, url, state, secret, next_secret, at) VALUES ($1, $2, $3, 'active', $4, '', $5) \
+               ON CONFLICT (id) DO UPDATE SET state = 'active', secret = excluded.secret, next_secret = '', at = excluded.at \
+               WHERE partner_endpoint.state = 'removed'";
+    let args = [id.into(), partner.into(), url.into(), encrypted_secret.into(), clock::millis().into()];
+    Ok(tx.execute(sql, &args).await? > 0)
+}
+
+/// Stores an endpoint's encrypted signing secrets, and returns the updated endpoint.
+pub async fn set_endpoint_secrets(
+    tx: &mut Tx,
+    partner: &str,
+    id: &str,
+    secret: &str,
+    next_secret: &str,
+) -> Result<Option<RegisteredEndpoint>, Error> {
+    let sql = "UPDATE partner_endpoint SET secret = $3, next_secret = $4 WHERE partner = $1 AND id = $2 \
+               RETURNING id, url, state, secret, next_secret";
+    Ok(tx.read(sql, &[partner.into(), id.into(), secret.into(), next_secret.into()]).await?.first().map(registered_endpoint))
+}
+
+/// Removes an endpoint. Returns false if it was already removed.
+pub async fn remove_endpoint(tx: &mut Tx, partner: &str, id: &str) -> Result<bool, Error> {
+    let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id = $2 AND state <> 'removed'";
+    Ok(tx.execute(sql, &[partner.into(), id.into()]).await? > 0)
+}
