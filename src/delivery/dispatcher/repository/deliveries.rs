@@ -167,3 +167,15 @@ pub async fn delete_oldest_copies(
     );
     store.write(&sql, &[before.into(), partner.into(), requested_before.into()]).await
 }
+
+/// Returns the time of a partner's first stored copy in `from..to`, after skipping `skipped` copies.
+pub async fn nth_copy_time(store: &Store, partner: &str, from: i64, to: i64, skipped: i64) -> Result<Option<i64>, Error> {
+    let sql = "SELECT at FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1 OFFSET $4";
+    Ok(store.read(sql, &[partner.into(), from.into(), to.into(), skipped.into()]).await?.first().map(|row| row.int(0)))
+}
+
+/// Counts a partner's stored copies in `from..to`.
+pub async fn count_copies_between(store: &Store, partner: &str, from: i64, to: i64) -> Result<i64, Error> {
+    let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
+    Ok(store.read(sql, &[partner.into(), from.into(), to.into()]).await?.first().map_or(0, |row| row.int(0)))
+}

@@ -172,3 +172,27 @@ pub async fn waiting_in_recent_mailboxes(store: &Store, time: i64) -> Result<Vec
     let rows = store.read(sql, &[time.into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
+
+/// A mailbox entry that the partner has not acknowledged.
+pub struct UnacknowledgedEntry {
+    pub cursor: i64,
+    pub delivery_id: String,
+    pub at: i64,
+}
+
+/// Lists the unacknowledged entries after the cursor `after` that were stored in `from..to`.
+pub async fn list_unacknowledged(
+    store: &Store,
+    partner: &str,
+    after: i64,
+    from: i64,
+    to: i64,
+    limit: i64,
+) -> Result<Vec<UnacknowledgedEntry>, Error> {
+    // Start after the acknowledged cursor, because acknowledged rows are kept for a while.
+    let sql = "SELECT cursor, delivery_id, at FROM mailbox WHERE partner = $1 AND size > 0 AND cursor > \
+               (SELECT CASE WHEN acknowledged > $2 THEN acknowledged ELSE $2 END FROM mailbox_head WHERE partner = $1) \
+               AND at >= $3 AND at < $4 ORDER BY cursor LIMIT $5";
+    let rows = store.read(sql, &[partner.into(), after.into(), from.into(), to.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| UnacknowledgedEntry { cursor: row.int(0), delivery_id: row.text(1), at: row.int(2) }).collect())
+}
