@@ -822,3 +822,89 @@ pub async fn existing_ids(store: &Store, ids: &[&str]) -> Result<BTreeSet<String
     let rows = store.read(sql, &[Arg::rows(ids)]).await?;
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
+
+/// The number of dead letters with one code, stage and state.
+pub struct StateTotal {
+    pub code: String,
+    pub stage: String,
+    pub state: String,
+    pub records: i64,
+}
+
+/// Counts all dead letters by code, stage and state, largest group first.
+pub async fn totals_by_state(store: &Store) -> Result<Vec<StateTotal>, Error> {
+    let sql = "SELECT code, stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally GROUP BY code, stage, state \
+               HAVING SUM(records) <> 0 ORDER BY 4 DESC, code, stage, state";
+    let total = |row: &Row| StateTotal { code: row.text(0), stage: row.text(1), state: row.text(2), records: row.int(3) };
+    Ok(store.read(sql, &[]).await?.iter().map(total).collect())
+}
+
+/// A delivery to a partner that was dead-lettered.
+pub struct FailedDelivery {
+    pub id: String,
+    pub occurrence: String,
+    pub at: i64,
+    pub code: String,
+    pub dataset: String,
+    pub is_parked: bool,
+}
+
+fn failed_delivery(row: &Row) -> FailedDelivery {
+    FailedDelivery {
+        id: row.text(0),
+        occurrence: row.text(1),
+        at: row.int(2),
+        code: row.text(3),
+        dataset: row.text(4),
+        is_parked: row.str(5) == "parked",
+    }
+}
+
+const SELECT_DEAD_LETTERS: &str =
+    "SELECT id, occurrence, at, code, dataset, state FROM dead WHERE stage = 'deliver' AND subscription = $1";
+
+/// Selects one page of a partner's unresolved dead letters.
+pub struct FailedDeliveryPage<'a> {
+    pub partner: &'a str,
+    pub code: &'a str,
+    /// Whether to select the dead letters with `code`, or all others.
+    pub has_code: bool,
+    /// The time and ID of the last entry of the previous page.
+    pub after_at: i64,
+    pub after_id: &'a str,
+    pub from: i64,
+    pub to: i64,
+    pub limit: i64,
+}
+
+/// Lists a page of a partner's unresolved dead letters, oldest first.
+pub async fn failed_deliveries(store: &Store, page: &FailedDeliveryPage<'_>) -> Result<Vec<FailedDelivery>, Error> {
+    let operator = if page.has_code { "=" } else { "<>" };
+    let sql = format!(
+        "{SELECT_DEAD_LETTERS} AND state IN ('parked', 'replaying', 'underway') AND code {operator} $2 AND (at > $3 OR at = $3 AND id > $4) \
+         AND at >= $5 AND at < $6 ORDER BY at, id LIMIT $7"
+    );
+    let args = [
+        page.partner.into(),
+        page.code.into(),
+        page.after_at.into(),
+        page.after_id.into(),
+        page.from.into(),
+        page.to.into(),
+        page.limit.into(),
+    ];
+    Ok(store.read(&sql, &args).await?.iter().map(failed_delivery).collect())
+}
+
+/// Lists a partner's dead letters in one state by ID, after the ID `after`.
+pub async fn failed_deliveries_in_state(
+    store: &Store,
+    partner: &str,
+    state: State,
+    after: &str,
+    limit: i64,
+) -> Result<Vec<FailedDelivery>, Error> {
+    let state = state.as_str();
+    let sql = format!("{SELECT_DEAD_LETTERS} AND state = '{state}' AND id > $2 ORDER BY id LIMIT $3");
+    Ok(store.read(&sql, &[partner.into(), after.into(), limit.into()]).await?.iter().map(failed_delivery).collect())
+}
