@@ -338,3 +338,91 @@ pub(crate) async fn reports(store: &Store, request_no: &str, newest: i64) -> Res
     };
     Ok(store.read(sql, &[request_no.into(), newest.into()]).await?.iter().map(summary).collect())
 }
+
+/// The time span, in milliseconds, within which there are fewer reports than unclosed requests.
+const RECENT_REPORTS_MS: i64 = 14 * clock::DAY_MS;
+
+/// Chooses the SQL that lists requests with a report at or after `since`. One variant starts from recent reports and the
+/// other from unclosed requests. Both return the same rows, and neither scans all closed requests.
+fn reported_since_sql(since: i64, now: i64) -> &'static str {
+    if since >= now - RECENT_REPORTS_MS {
+        // With only a lower bound, PostgreSQL estimates that a third of all reports match.
+        "SELECT v.request_no, v.state, v.version, v.at FROM verification_report r CROSS JOIN verification v \
+         WHERE r.at BETWEEN $6 AND 9223372036854775807 AND v.request_no = r.request_no AND v.version = r.version \
+         AND (v.state || '') IN ('OPEN', 'REPORTED') \
+         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
+         ORDER BY v.at DESC, v.request_no LIMIT $5"
+    } else {
+        "SELECT v.request_no, v.state, v.version, v.at FROM verification v WHERE v.state IN ('OPEN', 'REPORTED') \
+         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
+         AND (SELECT r.at FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version) >= $6 \
+         ORDER BY v.at DESC, v.request_no LIMIT $5"
+    }
+}
+
+/// Selects one page of a partner's requests, newest first.
+pub struct PartnerRequestPage<'a> {
+    pub partner: &'a str,
+    /// The time and number of the last request of the previous page.
+    pub after_at: i64,
+    pub after_number: &'a str,
+    /// The earliest request time to include.
+    pub from: i64,
+    pub limit: i64,
+    /// If set, only unclosed requests whose newest report was issued at or after this time.
+    pub reported_since: Option<i64>,
+}
+
+/// A request in the list of the partner that submitted it.
+pub struct PartnerRequest {
+    pub request_no: String,
+    pub state: String,
+    pub report_version: i64,
+    pub at: i64,
+}
+
+/// Lists a page of a partner's requests.
+pub async fn list_of_partner(store: &Store, page: &PartnerRequestPage<'_>) -> Result<Vec<PartnerRequest>, Error> {
+    let mut args: Vec<Arg> =
+        vec![page.partner.into(), page.after_at.into(), page.after_number.into(), page.from.into(), page.limit.into()];
+    let sql = if let Some(since) = page.reported_since {
+        args.push(since.into());
+        reported_since_sql(since, clock::millis())
+    } else {
+        "SELECT request_no, state, version, at FROM verification WHERE asked_by = $1 \
+         AND at <= $2 AND (at < $2 OR request_no > $3) AND at >= $4 ORDER BY at DESC, request_no LIMIT $5"
+    };
+    let request =
+        |row: &Row| PartnerRequest { request_no: row.text(0), state: row.text(1), report_version: row.int(2), at: row.int(3) };
+    Ok(store.read(sql, &args).await?.iter().map(request).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Polling for new reports must not read all requests of ninety days with their reports.
+    #[tokio::test]
+    async fn recent_reports_are_found_through_the_time_index() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let requests = "INSERT INTO verification (request_no, asked_by, state, version, at, authorisation, purpose, division, operator, \
+             as_of, kinds, members, declared) SELECT *, '', '', '', '', '', '', '', '' FROM (VALUES ('again', 'p', 'REPORTED', 2, 1), \
+             ('appealed', 'p', 'OPEN', 1, 2), ('early', 'p', 'REPORTED', 1, 3), ('closed', 'p', 'CLOSED', 1, 4), \
+             ('other', 'q', 'REPORTED', 1, 5), ('waits', 'p', 'OPEN', 0, 6))";
+        let reports = "INSERT INTO verification_report (request_no, version, at, report_no, result, answered, body) \
+             SELECT *, '', '', 0, '' FROM (VALUES ('again', 1, 10), ('again', 2, 11), ('appealed', 1, 10), ('early', 1, 9), \
+             ('closed', 1, 10), ('other', 1, 10))";
+        for sql in [requests, reports] {
+            store.write(sql, &[]).await.unwrap();
+        }
+        let args: [Arg; 6] = ["p".into(), Arg::Int(i64::MAX), "".into(), Arg::Int(0), Arg::Int(9), Arg::Int(10)];
+        for (now, by_time) in [(10 + RECENT_REPORTS_MS, true), (11 + RECENT_REPORTS_MS, false)] {
+            let sql = reported_since_sql(10, now);
+            let found: Vec<String> = store.read(sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect();
+            assert_eq!(found, ["appealed", "again"]);
+            let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
+            assert_eq!(plan.iter().any(|step| step.str(3).contains("verification_report_at")), by_time);
+        }
+    }
+}
