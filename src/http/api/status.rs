@@ -63,9 +63,8 @@ pub fn routes(hub: Arc<Hub>) -> Router {
 
 async fn load_status(hub: &Hub, days: DayRange) -> Result<Status, Error> {
     let waiting = books::waiting(&hub.store).await?;
-    let sql = "SELECT code, stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally GROUP BY code, stage, state \
-               HAVING SUM(records) <> 0 ORDER BY 4 DESC, code, stage, state";
-    let dead = hub.store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.text(2), row.int(3))).collect();
+    let totals = dead_letters::repository::totals_by_state(&hub.store).await?;
+    let dead = totals.into_iter().map(|total| (total.code, total.stage, total.state, total.records)).collect();
     let books = match days {
         DayRange::Last => hub.recent.last(&hub.store, waiting).await?,
         DayRange::All => books::books(&hub.store, None, waiting).await?,

@@ -14,10 +14,7 @@ use super::{
     queries, undelivered, wire,
 };
 use crate::repository::{self, Receipt};
-use db::Arg;
-use model::clock;
-
-const EARLIER_RESENDS: &str = "SELECT r.id FROM partner_resend r WHERE r.id = $1 AND r.at < $2 LIMIT 1";
+use redelivery::repository::{ResendSummary, has_resend_before, request_resend, resends_of_delivery};
 
 /// Handles `GET /v1/deliveries`: lists completed deliveries, oldest first, or undelivered ones if `state` is given.
 pub async fn list(
@@ -66,26 +63,22 @@ pub async fn show(
         // A delivery that never succeeded has no receipt.
         None => undelivered::show(&api, &caller, &id).await?.ok_or_else(unknown)?,
     };
-    let sql = "SELECT id, state, at FROM partner_resend WHERE partner = $1 AND delivery_id = $2 AND (at, id) > ($3, $4) \
-               ORDER BY at, id LIMIT $5";
-    let (at, resend) = page.after.unwrap_or_default();
-    let args: [Arg; 5] =
-        [caller.partner.as_str().into(), id.into(), at.into(), resend.into(), (i64::from(page.limit) + 1).into()];
-    let rows = api.hub.store.read(sql, &args).await?;
-    let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(2), &last.text(0)));
-    let line = |row: &db::Row| wire::ResendLine { id: row.text(0), state: row.text(1), asked_at: format_time(row.int(2)) };
+    let limit = page.rows_to_load();
+    let (after_at, after_id) = page.after.unwrap_or_default();
+    let rows = resends_of_delivery(&api.hub.store, &caller.partner, &id, after_at, &after_id, limit).await?;
+    let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.requested_at, &last.id));
+    let line = |resend: &ResendSummary| wire::ResendLine {
+        id: resend.id.clone(),
+        state: resend.state.clone(),
+        asked_at: format_time(resend.requested_at),
+    };
     response.resends = Some(rows.iter().map(line).collect());
     response.next = Some(next);
     Ok(Reply::ok(response))
 }
 
 async fn resend_id(store: &db::Store, request: &IdempotentRequest) -> Result<String, db::Error> {
-    request
-        .resend_id(
-            "rs",
-            |id, before| async move { Ok(!store.read(EARLIER_RESENDS, &[id.into(), before.into()]).await?.is_empty()) },
-        )
-        .await
+    request.resend_id("rs", |id, before| async move { has_resend_before(store, &id, before).await }).await
 }
 
 /// Handles `POST /v1/deliveries/{id}/resend`: schedules a delivery to be sent again.
@@ -108,16 +101,14 @@ pub async fn resend(
     if row.dataset.is_none() {
         return Err(Problem::from(CONFLICT).detail("the copy of this delivery has expired"));
     }
-    let sql =
-        "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ($1, $2, $3, 'open', $4) ON CONFLICT DO NOTHING";
-    let args = [resend.as_str().into(), caller.partner.as_str().into(), id.as_str().into(), clock::millis().into()];
-    api.hub.store.write(sql, &args).await?;
+    request_resend(&api.hub.store, &resend, &caller.partner, &id).await?;
     Ok(accepted(&id))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use model::clock;
 
     /// The resend row outlives the stored response. Reusing its ID would report "open" and send nothing.
     #[tokio::test]

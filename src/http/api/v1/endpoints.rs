@@ -20,14 +20,20 @@ use super::{
     problem::{CONFLICT, INVALID, NOT_ALLOWED, NOT_FOUND, Problem, UNAVAILABLE},
     wire,
 };
-use db::{Arg, Row, Store};
-use dispatcher::{egress::address::check_url, signing::Signer};
+use db::Store;
+use dispatcher::{
+    egress::address::check_url,
+    repository::deliveries::{count_copies_between, nth_copy_time},
+    signing::Signer,
+};
 use ledger::{actor::Actor, receipt};
 use model::{
     agreements::partner::{Endpoint, Partner, Signing, Transport},
     clock,
 };
+use redelivery::repository::{ReplayRange, has_replay_before, request_replay};
 use retention::expiry::COPY_RETENTION_MS;
+use targets::repository::{self, RegisteredEndpoint};
 
 /// ID of the endpoint that every partner has: its mailbox, or the transport in its partner file.
 const DEFAULT_ENDPOINT: &str = "default";
@@ -56,18 +62,25 @@ fn default_endpoint(partner: &Partner) -> wire::Endpoint {
 }
 
 /// Returns the state of a registered endpoint, or `suspended` if the partner file no longer allows its URL.
-fn state<'r>(partner: &Partner, row: &'r Row) -> &'r str {
+fn state<'r>(partner: &Partner, endpoint: &'r RegisteredEndpoint) -> &'r str {
     let Partner { endpoint_networks: networks, transport, .. } = partner;
-    let is_called = matches!(transport, Transport::Mailbox(_)) && !networks.is_empty() && check_url(row.str(1), networks).is_ok();
-    if is_called { row.str(2) } else { "suspended" }
+    let is_called =
+        matches!(transport, Transport::Mailbox(_)) && !networks.is_empty() && check_url(&endpoint.url, networks).is_ok();
+    if is_called { &endpoint.state } else { "suspended" }
 }
 
-fn registered_endpoint(api: &Api, caller: &Caller, row: &Row) -> Result<wire::Endpoint, Problem> {
-    let secrets = [row.text(3), row.text(4)].into_iter().filter(|sealed| !sealed.is_empty());
-    let secrets: Vec<_> = secrets.map(|sealed| db::sealed::open(&api.hub.keys, &sealed)).collect::<Result<_, _>>()?;
+fn registered_endpoint(api: &Api, caller: &Caller, endpoint: &RegisteredEndpoint) -> Result<wire::Endpoint, Problem> {
+    let secrets = [&endpoint.secret, &endpoint.next_secret].into_iter().filter(|sealed| !sealed.is_empty());
+    let secrets: Vec<_> = secrets.map(|sealed| db::sealed::open(&api.hub.keys, sealed)).collect::<Result<_, _>>()?;
     let keys: Vec<_> = secrets.into_iter().filter_map(public_key).collect();
-    let state = state(partner(api, caller)?, row).to_owned();
-    Ok(wire::Endpoint { id: row.text(0), kind: "webhook".to_owned(), url: Some(row.text(1)), state, public_keys: keys })
+    let state = state(partner(api, caller)?, endpoint).to_owned();
+    Ok(wire::Endpoint {
+        id: endpoint.id.clone(),
+        kind: "webhook".to_owned(),
+        url: Some(endpoint.url.clone()),
+        state,
+        public_keys: keys,
+    })
 }
 
 /// Derives from a signing secret the public key with which the partner verifies webhook signatures.
@@ -76,8 +89,6 @@ fn public_key(secret: Vec<u8>) -> Option<String> {
     Signer::new(Signing::Ed25519, &[SecretString::from(secret)]).ok()?.public_keys().pop()
 }
 
-const COLUMNS: &str = "SELECT id, url, state, secret, next_secret FROM partner_endpoint";
-
 /// Handles `GET /v1/endpoints`: lists the default endpoint and any registered webhook.
 pub async fn list(
     State(api): State<Api>,
@@ -85,8 +96,7 @@ pub async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<Reply<wire::EndpointList>, Problem> {
     page::no_parameters(query.as_deref())?;
-    let sql = format!("{COLUMNS} WHERE partner = $1 AND state <> 'removed' ORDER BY at, id");
-    let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into()]).await?;
+    let rows = repository::list_endpoints(&api.hub.store, &caller.partner).await?;
     let mut endpoints = vec![default_endpoint(partner(&api, &caller)?)];
     for row in &rows {
         endpoints.push(registered_endpoint(&api, &caller, row)?);
@@ -117,15 +127,7 @@ pub async fn create(
     let sealed = api.hub.keys.seal(new_secret()?.as_bytes());
     // A partner has one registered URL at a time. The new one replaces the previous one.
     let mut tx = api.hub.store.begin().await?;
-    tx.lock_named(&format!("endpoints of {}", caller.partner)).await?;
-    let replaced = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id <> $2";
-    tx.execute(replaced, &[caller.partner.as_str().into(), id.as_str().into()]).await?;
-    let sql = "INSERT INTO partner_endpoint (id, partner, url, state, secret, next_secret, at) VALUES ($1, $2, $3, 'active', $4, '', $5) \
-               ON CONFLICT (id) DO UPDATE SET state = 'active', secret = excluded.secret, next_secret = '', at = excluded.at \
-               WHERE partner_endpoint.state = 'removed'";
-    let args =
-        [id.as_str().into(), caller.partner.as_str().into(), new.url.as_str().into(), sealed.into(), clock::millis().into()];
-    if tx.execute(sql, &args).await? > 0 {
+    if repository::replace_endpoint(&mut tx, &caller.partner, &id, &new.url, &sealed).await? {
         // Log only the origin, because the path and query may contain a partner's secret.
         let origin = url::Url::parse(&new.url).map(|url| url.origin().ascii_serialization()).unwrap_or_default();
         let decision = json!({ "decision": "endpoint-add", "partner": caller.partner, "endpoint": id, "origin": origin });
@@ -135,10 +137,8 @@ pub async fn create(
     Ok(Reply::new(StatusCode::CREATED, registered_endpoint(&api, &caller, &find(&api, &caller, &id).await?)?))
 }
 
-async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Row, Problem> {
-    let sql = format!("{COLUMNS} WHERE partner = $1 AND id = $2 AND state <> 'removed'");
-    let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), id.into()]).await?;
-    rows.into_iter().next().ok_or_else(|| NOT_FOUND.into())
+async fn find(api: &Api, caller: &Caller, id: &str) -> Result<RegisteredEndpoint, Problem> {
+    repository::find_endpoint(&api.hub.store, &caller.partner, id).await?.ok_or_else(|| NOT_FOUND.into())
 }
 
 fn new_secret() -> Result<String, Problem> {
@@ -159,15 +159,12 @@ pub async fn rotate(
         return Err(Problem::from(CONFLICT)
             .detail("the keys of this endpoint are set in the partner file: ask the department to change them"));
     }
-    let row = find(&api, &caller, &id).await?;
-    let (secret, next) = (row.text(3), row.text(4));
+    let RegisteredEndpoint { secret, next_secret: next, .. } = find(&api, &caller, &id).await?;
     let (secret, next) =
         if next.is_empty() { (secret, api.hub.keys.seal(new_secret()?.as_bytes())) } else { (next, String::new()) };
-    let sql = "UPDATE partner_endpoint SET secret = $3, next_secret = $4 WHERE partner = $1 AND id = $2 \
-               RETURNING id, url, state, secret, next_secret";
     let mut tx = api.hub.store.begin().await?;
-    let rows = tx.read(sql, &[caller.partner.as_str().into(), id.as_str().into(), secret.into(), next.into()]).await?;
-    let response = registered_endpoint(&api, &caller, rows.first().ok_or_else(|| Problem::from(NOT_FOUND))?)?;
+    let updated = repository::set_endpoint_secrets(&mut tx, &caller.partner, &id, &secret, &next).await?;
+    let response = registered_endpoint(&api, &caller, &updated.ok_or_else(|| Problem::from(NOT_FOUND))?)?;
     // Commit together with the response. A re-executed retry would act as the second call and retire a key that the partner
     // still uses.
     idempotency::commit(&api, &request, tx, &json!(response).to_string()).await?;
@@ -184,9 +181,8 @@ pub async fn remove(
         return Err(Problem::from(CONFLICT).detail("the default endpoint cannot be removed"));
     }
     find(&api, &caller, &id).await?;
-    let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id = $2 AND state <> 'removed'";
     let mut tx = api.hub.store.begin().await?;
-    if tx.execute(sql, &[caller.partner.as_str().into(), id.as_str().into()]).await? > 0 {
+    if repository::remove_endpoint(&mut tx, &caller.partner, &id).await? {
         let decision = json!({ "decision": "endpoint-remove", "partner": caller.partner, "endpoint": id });
         Actor::new(&signed_by(&caller), &api.hub.keys).record_decision(&mut tx, "", decision).await?;
     }
@@ -196,11 +192,9 @@ pub async fn remove(
 
 /// Returns the time from which the next replay must continue if the range has more than [`MAX_REPLAYED`] deliveries.
 async fn next_replay_start(store: &Store, partner: &str, from: i64, to: i64) -> Result<Option<i64>, db::Error> {
-    let sql = "SELECT at FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1 OFFSET $4";
-    let args = |from: i64, skipped: i64| -> [Arg; 4] { [partner.into(), from.into(), to.into(), skipped.into()] };
-    let Some(last) = store.read(sql, &args(from, MAX_REPLAYED - 1)).await?.pop() else { return Ok(None) };
-    let rest = (last.int(0).div_euclid(1000) + 1) * 1000;
-    Ok((!store.read(sql, &args(rest, 0)).await?.is_empty()).then_some(rest))
+    let Some(last) = nth_copy_time(store, partner, from, to, MAX_REPLAYED - 1).await? else { return Ok(None) };
+    let rest = (last.div_euclid(1000) + 1) * 1000;
+    Ok(nth_copy_time(store, partner, rest, to, 0).await?.map(|_| rest))
 }
 
 /// Returns whether the range contains deliveries whose stored copies have expired.
@@ -226,26 +220,12 @@ pub async fn replay(
         return Err(Problem::from(INVALID).at("/to").detail("`to` is before `from`"));
     }
     let rest = next_replay_start(&api.hub.store, &caller.partner, from, to).await?;
-    let earlier = "SELECT r.id FROM partner_sent s CROSS JOIN partner_resend r \
-                   WHERE s.partner = $3 AND s.at >= $4 AND s.at < $5 AND r.id = $1 || '-' || s.delivery_id AND r.at < $2 LIMIT 1";
-    let range = [caller.partner.as_str().into(), from.into(), rest.unwrap_or(to).into()];
-    let (store, more): (_, &[Arg]) = (&api.hub.store, &range);
-    let replay = request
-        .resend_id("rp", |id, before| async move {
-            Ok(!store.read(earlier, &[&[id.into(), before.into()], more].concat()).await?.is_empty())
-        })
-        .await?;
-    // The IDs are derived from the replay and the delivery, so repeating the request adds no rows.
-    let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \
-               SELECT $4 || '-' || delivery_id, partner, delivery_id, 'open', CAST($5 AS BIGINT) FROM partner_sent \
-               WHERE partner = $1 AND at >= $2 AND at < $3 ON CONFLICT DO NOTHING";
-    let expired = has_expired(&api.hub.store, &caller.partner, from, to).await?;
-    let args = [&range[..], &[replay.as_str().into(), clock::millis().into()]].concat();
-    // SQLite accepts `ON CONFLICT` after a SELECT only if the SELECT has a WHERE clause, as this one does.
-    api.hub.store.write(sql, &args).await?;
+    let (store, range) = (&api.hub.store, ReplayRange { partner: &caller.partner, from, to: rest.unwrap_or(to) });
+    let replay = request.resend_id("rp", |id, before| async move { has_replay_before(store, &id, before, range).await }).await?;
+    let expired = has_expired(store, &caller.partner, from, to).await?;
+    request_replay(store, &replay, range).await?;
     // Count the range and not the inserted rows: an earlier attempt whose response was lost may have inserted them.
-    let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
-    let count = api.hub.store.read(sql, &range).await?.first().map_or(0, |row| row.int(0));
+    let count = count_copies_between(store, range.partner, range.from, range.to).await?;
     let next_from = Some(rest.map(clock::rfc3339_of));
     let response = wire::Replay { id: replay, deliveries: count, expired: Some(expired), more: rest.is_some(), next_from };
     Ok(Reply::new(StatusCode::ACCEPTED, response))
@@ -254,6 +234,7 @@ pub async fn replay(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use db::Arg;
 
     /// A client that had to guess the next `from` could miss deliveries.
     #[tokio::test]

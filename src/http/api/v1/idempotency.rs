@@ -1,5 +1,5 @@
 //! `Idempotency-Key` handling. A repeated request gets the stored response. A different request with the same key is
-//! rejected, and a repeat of a request in flight is told to wait. A response with personal data is replayed only while the
+//! rejected, and a repeat of a request in flight must be retried later. A response with personal data is replayed only while the
 //! caller is still permitted to see it.
 
 use axum::{

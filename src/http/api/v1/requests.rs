@@ -13,13 +13,14 @@ use super::{
     queries::NOT_A_PROVIDER,
     strict, to_wire, wire,
 };
+use crate::repository::NewestFirst;
 use errors::Fault;
-use model::clock;
 use verification::{
     OTHER_REQUEST, Subject, UNREADABLE,
     answer::{self, AnswerOutcome},
     appeal::{self, AppealInput, NO_APPEAL},
     report,
+    repository::requests::{PartnerRequest, PartnerRequestPage, list_of_partner},
     request::{self, Request, RequestOutcome},
 };
 
@@ -80,27 +81,6 @@ fn to_problem(fault: Fault) -> Problem {
     }
 }
 
-/// The time span, in milliseconds, within which there are fewer reports than unclosed requests.
-const RECENT_REPORTS_MS: i64 = 14 * clock::DAY_MS;
-
-/// Chooses the SQL that lists requests with a report at or after `since`. One variant starts from recent reports and the
-/// other from unclosed requests. Both return the same rows, and neither scans all closed requests.
-fn reported_since_sql(since: i64, now: i64) -> &'static str {
-    if since >= now - RECENT_REPORTS_MS {
-        // With only a lower bound, PostgreSQL estimates that a third of all reports match.
-        "SELECT v.request_no, v.state, v.version, v.at FROM verification_report r CROSS JOIN verification v \
-         WHERE r.at BETWEEN $6 AND 9223372036854775807 AND v.request_no = r.request_no AND v.version = r.version \
-         AND (v.state || '') IN ('OPEN', 'REPORTED') \
-         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
-         ORDER BY v.at DESC, v.request_no LIMIT $5"
-    } else {
-        "SELECT v.request_no, v.state, v.version, v.at FROM verification v WHERE v.state IN ('OPEN', 'REPORTED') \
-         AND (v.asked_by || '') = $1 AND v.at <= $2 AND (v.at < $2 OR v.request_no > $3) AND v.at >= $4 \
-         AND (SELECT r.at FROM verification_report r WHERE r.request_no = v.request_no AND r.version = v.version) >= $6 \
-         ORDER BY v.at DESC, v.request_no LIMIT $5"
-    }
-}
-
 /// Handles `GET /v1/requests`: lists the caller's requests. Reports are not pushed, so the caller polls with `reported_from`
 /// to find new reports, however old the request is.
 pub async fn list(
@@ -109,29 +89,17 @@ pub async fn list(
     RawQuery(query): RawQuery,
 ) -> Result<Reply<wire::RequestList>, Problem> {
     let (page, reported_from) = page::page_and(query.as_deref(), "reported_from")?;
-    let bounds = page.newest_first();
-    let mut args: Vec<db::Arg> = vec![
-        caller.partner.as_str().into(),
-        bounds.after_at.into(),
-        bounds.after_id.into(),
-        bounds.from.into(),
-        bounds.limit.into(),
-    ];
-    let sql = if let Some(text) = reported_from {
-        let since = page::parse_query_time(&text).ok_or_else(|| page::invalid_parameter("reported_from"))?;
-        args.push(since.into());
-        reported_since_sql(since, clock::millis())
-    } else {
-        "SELECT request_no, state, version, at FROM verification WHERE asked_by = $1 \
-         AND at <= $2 AND (at < $2 OR request_no > $3) AND at >= $4 ORDER BY at DESC, request_no LIMIT $5"
-    };
-    let rows = api.hub.store.read(sql, &args).await?;
-    let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(3), &last.text(0)));
-    let line = |row: &db::Row| wire::RequestLine {
-        request_no: row.text(0),
-        state: wire::RequestState(row.text(1)),
-        report_version: row.int(2),
-        asked_at: format_time(row.int(3)),
+    let parse = |text: String| page::parse_query_time(&text).ok_or_else(|| page::invalid_parameter("reported_from"));
+    let reported_since = reported_from.map(parse).transpose()?;
+    let NewestFirst { after_at, after_id: after_number, from, limit } = page.newest_first();
+    let query = PartnerRequestPage { partner: &caller.partner, after_at, after_number, from, limit, reported_since };
+    let rows = list_of_partner(&api.hub.store, &query).await?;
+    let (rows, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.at, &last.request_no));
+    let line = |request: &PartnerRequest| wire::RequestLine {
+        request_no: request.request_no.clone(),
+        state: wire::RequestState(request.state.clone()),
+        report_version: request.report_version,
+        asked_at: format_time(request.at),
     };
     Ok(Reply::ok(wire::RequestList { requests: rows.iter().map(line).collect(), next }))
 }
@@ -202,36 +170,4 @@ pub async fn answer(
         }
     };
     Ok(Reply::ok(wire::AnswerTaken { query_no: value["query_no"].clone().into(), state: state.to_owned() }))
-}
-
-#[cfg(test)]
-mod tests {
-    use db::{Arg, Store};
-
-    use super::*;
-
-    /// Polling for new reports must not read all requests of ninety days with their reports.
-    #[tokio::test]
-    async fn recent_reports_are_found_through_the_time_index() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::scratch(folder.path()).await.unwrap();
-        let requests = "INSERT INTO verification (request_no, asked_by, state, version, at, authorisation, purpose, division, operator, \
-             as_of, kinds, members, declared) SELECT *, '', '', '', '', '', '', '', '' FROM (VALUES ('again', 'p', 'REPORTED', 2, 1), \
-             ('appealed', 'p', 'OPEN', 1, 2), ('early', 'p', 'REPORTED', 1, 3), ('closed', 'p', 'CLOSED', 1, 4), \
-             ('other', 'q', 'REPORTED', 1, 5), ('waits', 'p', 'OPEN', 0, 6))";
-        let reports = "INSERT INTO verification_report (request_no, version, at, report_no, result, answered, body) \
-             SELECT *, '', '', 0, '' FROM (VALUES ('again', 1, 10), ('again', 2, 11), ('appealed', 1, 10), ('early', 1, 9), \
-             ('closed', 1, 10), ('other', 1, 10))";
-        for sql in [requests, reports] {
-            store.write(sql, &[]).await.unwrap();
-        }
-        let args: [Arg; 6] = ["p".into(), Arg::Int(i64::MAX), "".into(), Arg::Int(0), Arg::Int(9), Arg::Int(10)];
-        for (now, by_time) in [(10 + RECENT_REPORTS_MS, true), (11 + RECENT_REPORTS_MS, false)] {
-            let sql = reported_since_sql(10, now);
-            let found: Vec<String> = store.read(sql, &args).await.unwrap().iter().map(|row| row.text(0)).collect();
-            assert_eq!(found, ["appealed", "again"]);
-            let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();
-            assert_eq!(plan.iter().any(|step| step.str(3).contains("verification_report_at")), by_time);
-        }
-    }
 }

@@ -7,15 +7,20 @@ use super::{
     wire::{self, Delivery, DeliveryList},
 };
 use bus::Queue;
-use db::{Error, Row};
-use dead_letters::{Filter, replay};
-use dispatcher::{mailbox::original_delivery_id, webhook::response::REFUSED};
+use db::Error;
+use dead_letters::{
+    Filter, State, replay,
+    repository::{FailedDelivery, FailedDeliveryPage, failed_deliveries, failed_deliveries_in_state},
+};
+use dispatcher::{
+    mailbox::original_delivery_id,
+    repository::mailbox::{UnacknowledgedEntry, list_unacknowledged},
+    webhook::response::REFUSED,
+};
 use model::event::{DeliveryId, Occurrence, SubscriptionId};
 
 /// Number of dead letters read per query when searching for a delivery ID.
 const SEARCH_PAGE_SIZE: i64 = 10_000;
-const SELECT_DEAD_LETTERS: &str =
-    "SELECT id, occurrence, at, code, dataset, state FROM dead WHERE stage = 'deliver' AND subscription = $1";
 
 /// Lists one page of the caller's deliveries in `state` (`refused`, `parked` or `waiting`), oldest first.
 pub(super) async fn list(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<DeliveryList, Problem> {
@@ -33,35 +38,31 @@ fn delivery(caller: &Caller, occurrence: &str) -> String {
 
 async fn list_dead_letters(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<DeliveryList, Problem> {
     let (at, id) = page.after.clone().unwrap_or((i64::MIN, String::new()));
-    let operator = if state == "refused" { "=" } else { "<>" };
-    let sql = format!(
-        "{SELECT_DEAD_LETTERS} AND state IN ('parked', 'replaying', 'underway') AND code {operator} $2 AND (at > $3 OR at = $3 AND id > $4) \
-         AND at >= $5 AND at < $6 ORDER BY at, id LIMIT $7"
-    );
-    let args = [
-        caller.partner.as_str().into(),
-        REFUSED.to_string().into(),
-        at.into(),
-        id.into(),
-        page.from.unwrap_or(i64::MIN).into(),
-        page.to.unwrap_or(i64::MAX).into(),
-        (i64::from(page.limit) + 1).into(),
-    ];
-    let rows = api.hub.store.read(&sql, &args).await?;
-    let (shown, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(2), &last.text(0)));
+    let query = FailedDeliveryPage {
+        partner: &caller.partner,
+        code: &REFUSED.to_string(),
+        has_code: state == "refused",
+        after_at: at,
+        after_id: &id,
+        from: page.from.unwrap_or(i64::MIN),
+        to: page.to.unwrap_or(i64::MAX),
+        limit: page.rows_to_load(),
+    };
+    let rows = failed_deliveries(&api.hub.store, &query).await?;
+    let (shown, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.at, &last.id));
     Ok(DeliveryList { deliveries: shown.iter().map(|row| dead_letter_body(caller, row)).collect(), next, queued: None })
 }
 
-/// Converts a row of [`SELECT_DEAD_LETTERS`] into the delivery shown to the partner.
-fn dead_letter_body(caller: &Caller, row: &Row) -> Delivery {
-    let state = if row.str(3) == REFUSED.to_string() { "refused" } else { "parked" };
+/// Converts a dead letter into the delivery shown to the partner.
+fn dead_letter_body(caller: &Caller, row: &FailedDelivery) -> Delivery {
+    let state = if row.code == REFUSED.to_string() { "refused" } else { "parked" };
     Delivery {
-        id: delivery(caller, row.str(1)),
+        id: delivery(caller, &row.occurrence),
         state: Some(state.to_owned()),
-        since: format_time(row.int(2)),
-        code: Some(row.text(3)),
-        dataset: Some(Some(row.text(4))),
-        resendable: row.str(5) == "parked",
+        since: format_time(row.at),
+        code: Some(row.code.clone()),
+        dataset: Some(Some(row.dataset.clone())),
+        resendable: row.is_parked,
         ..Delivery::default()
     }
 }
@@ -69,24 +70,14 @@ fn dead_letter_body(caller: &Caller, row: &Row) -> Delivery {
 /// Lists the unacknowledged mailbox entries. Deliveries that are still in the hub's queue are only counted.
 async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<DeliveryList, Problem> {
     let after = page.after.as_ref().map_or(0, |(cursor, _)| *cursor);
-    // Start after the acknowledged cursor, because acknowledged rows are kept for a while.
-    let sql = "SELECT cursor, delivery_id, at FROM mailbox WHERE partner = $1 AND size > 0 AND cursor > \
-               (SELECT CASE WHEN acknowledged > $2 THEN acknowledged ELSE $2 END FROM mailbox_head WHERE partner = $1) \
-               AND at >= $3 AND at < $4 ORDER BY cursor LIMIT $5";
-    let args = [
-        caller.partner.as_str().into(),
-        after.into(),
-        page.from.unwrap_or(i64::MIN).into(),
-        page.to.unwrap_or(i64::MAX).into(),
-        (i64::from(page.limit) + 1).into(),
-    ];
-    let rows = api.hub.store.read(sql, &args).await?;
-    let (shown, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.int(0), ""));
-    let line = |row: &Row| Delivery {
-        id: original_delivery_id(row.str(1)).to_owned(),
+    let (from, to) = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
+    let rows = list_unacknowledged(&api.hub.store, &caller.partner, after, from, to, page.rows_to_load()).await?;
+    let (shown, next) = page::split_page(&rows, page.limit, |last| page::cursor(last.cursor, ""));
+    let line = |row: &UnacknowledgedEntry| Delivery {
+        id: original_delivery_id(&row.delivery_id).to_owned(),
         state: Some("waiting".to_owned()),
-        since: format_time(row.int(2)),
-        cursor: Some(row.int(0)),
+        since: format_time(row.at),
+        cursor: Some(row.cursor),
         resendable: false,
         ..Delivery::default()
     };
@@ -96,13 +87,12 @@ async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<Delive
 }
 
 /// Finds the caller's dead letter in `state` that has the delivery ID `id`.
-async fn find(api: &Api, caller: &Caller, id: &str, state: &str) -> Result<Option<Row>, Error> {
-    let (sql, mut after) =
-        (format!("{SELECT_DEAD_LETTERS} AND state = '{state}' AND id > $2 ORDER BY id LIMIT $3"), String::new());
+async fn find(api: &Api, caller: &Caller, id: &str, state: State) -> Result<Option<FailedDelivery>, Error> {
+    let mut after = String::new();
     loop {
-        let rows = api.hub.store.read(&sql, &[caller.partner.as_str().into(), after.into(), SEARCH_PAGE_SIZE.into()]).await?;
-        let next = rows.last().filter(|_| rows.len() as i64 == SEARCH_PAGE_SIZE).map(|last| last.text(0));
-        match (rows.into_iter().find(|row| delivery(caller, row.str(1)) == id), next) {
+        let rows = failed_deliveries_in_state(&api.hub.store, &caller.partner, state, &after, SEARCH_PAGE_SIZE).await?;
+        let next = rows.last().filter(|_| rows.len() as i64 == SEARCH_PAGE_SIZE).map(|last| last.id.clone());
+        match (rows.into_iter().find(|row| delivery(caller, &row.occurrence) == id), next) {
             (None, Some(next)) => after = next,
             (found, _) => return Ok(found),
         }
@@ -111,7 +101,7 @@ async fn find(api: &Api, caller: &Caller, id: &str, state: &str) -> Result<Optio
 
 /// Returns a dead-lettered delivery by ID, in the same form as the listing.
 pub(super) async fn show(api: &Api, caller: &Caller, id: &str) -> Result<Option<Delivery>, Error> {
-    for state in ["parked", "replaying", "underway"] {
+    for state in [State::Parked, State::Replaying, State::Underway] {
         if let Some(row) = find(api, caller, id, state).await? {
             return Ok(Some(dead_letter_body(caller, &row)));
         }
@@ -121,8 +111,8 @@ pub(super) async fn show(api: &Api, caller: &Caller, id: &str) -> Result<Option<
 
 /// Requests a replay of a dead-lettered delivery. Returns false if no parked delivery has this ID.
 pub(super) async fn replay(api: &Api, caller: &Caller, id: &str) -> Result<bool, Error> {
-    let Some(row) = find(api, caller, id, "parked").await? else { return Ok(false) };
-    let filter = Filter { id: Some(row.text(0)), subscription: Some(caller.partner.clone()), ..Filter::default() };
+    let Some(row) = find(api, caller, id, State::Parked).await? else { return Ok(false) };
+    let filter = Filter { id: Some(row.id), subscription: Some(caller.partner.clone()), ..Filter::default() };
     let key = std::sync::Arc::clone(&api.hub.keys.ledger);
     let dead_letters = replay::replayable(&api.hub.store, &filter).await?;
     let reason = format!("{}: asked for by the partner", super::keys::signed_by(caller));
