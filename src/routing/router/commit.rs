@@ -24,15 +24,16 @@ pub(crate) async fn commit(
     router: &Router,
     chain: &mut Chain,
     packer: &mut Packer,
-    (items, lookup): (&mut [Item], late::LookupPoint),
+    items: &mut [Item],
+    lookup: late::LookupPoint,
 ) -> Result<(), Error> {
-    let mut result = try_commit(router, chain, packer, (items, lookup)).await;
+    let mut result = try_commit(router, chain, packer, items, lookup).await;
     if matches!(result, Err(Error::Conflict(_))) {
         // Another partition may have stored a version of an object that looked new. Retry as an update with the same
         // outcomes, because the copies are already published.
         items.iter_mut().for_each(Item::treat_as_update);
         chain.rolled_back();
-        result = try_commit(router, chain, packer, (items, lookup)).await;
+        result = try_commit(router, chain, packer, items, lookup).await;
     }
     match result {
         Ok(()) => chain.committed(),
@@ -45,7 +46,8 @@ async fn try_commit(
     router: &Router,
     chain: &mut Chain,
     packer: &mut Packer,
-    (items, lookup): (&[Item], late::LookupPoint),
+    items: &[Item],
+    lookup: late::LookupPoint,
 ) -> Result<(), Error> {
     let decided: Vec<&Item> =
         items.iter().filter(|item| !matches!(item.outcome, RouteOutcome::Open | RouteOutcome::Seen)).collect();

@@ -127,7 +127,7 @@ async fn route(
     }
     // Withdrawals are committed and counted like records, but have no bus message to acknowledge.
     items.append(&mut holdings.made);
-    commit(router, &mut session.chain, &mut session.packer, (&mut items, lookup)).await?;
+    commit(router, &mut session.chain, &mut session.packer, &mut items, lookup).await?;
     items.truncate(part.len());
     metrics::record_outcomes(&items);
     metrics::export_spans(&items, timing.end());
