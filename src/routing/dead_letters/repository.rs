@@ -680,7 +680,7 @@ pub async fn visit_router_rejections(
 /// Closes dead letters. Looks them up by id, however many others are open.
 const CLOSE: &str = "UPDATE dead SET state = 'replayed', note = COALESCE(NULLIF($2, ''), note), settled_at = $3 \
      WHERE id IN (SELECT value ->> 0 FROM {rows}) AND COALESCE(CASE WHEN $4 = 'through' THEN state IN ('replaying', 'underway') \
-     WHEN $4 = 'mended' THEN state = 'rejected' AND stage IN ('decode', 'map') ELSE state = 'rejected' AND stage = 'route' END, FALSE) \
+     WHEN $4 = 'fixed' THEN state = 'rejected' AND stage IN ('decode', 'map') ELSE state = 'rejected' AND stage = 'route' END, FALSE) \
      RETURNING id, event_id, occurrence, system, bookdate, dataset, stage";
 
 /// The reason for closing dead letters. It determines which states qualify and which note is stored.
@@ -721,7 +721,7 @@ impl ClosedDeadLetter {
 pub async fn close(tx: &mut Tx, ids: &[&str], reason: CloseReason<'_>) -> Result<Vec<ClosedDeadLetter>, Error> {
     let (mode, note) = match reason {
         CloseReason::Replayed => ("through", ""),
-        CloseReason::Fixed(note) => ("mended", note),
+        CloseReason::Fixed(note) => ("fixed", note),
         CloseReason::Replaced(note) => ("replaced", note),
     };
     let ids = json_ids(ids.iter().copied());
