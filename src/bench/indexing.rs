@@ -8,6 +8,7 @@ use super::{
     meter::Meter,
     people::{self, Entry, Scores},
 };
+use crate::repository::{self, Total};
 use db::{Error, Store};
 use errors::Fault;
 use identity::index::{IdentityKeys, PersonIndex, PersonQuery, StoreIndex, timings::Phase};
@@ -70,16 +71,16 @@ pub async fn run(
     let measure = meter.stop(queries.len() as u64);
     let clusters = clusters(&store, &people.entries).await.map_err(|error| error.fault())?;
     let split = Phase::ALL.map(|part| share(part, index.timings.of(part).as_secs_f64(), measure.seconds));
-    let count = async |sql: &str| store.read(sql, &[]).await.map(|rows| rows.first().map_or(0, |row| row.int(0)));
+    let count = |total| repository::total(&store, total);
     let failed = |error: Error| error.fault();
     Ok(Indexing {
         records,
-        persons: count("SELECT COUNT(*) FROM person WHERE state = 'active'").await.map_err(failed)?,
+        persons: count(Total::ActivePersons).await.map_err(failed)?,
         seconds: measure.seconds,
         records_per_second: measure.rate,
         records_per_cpu_second: 1e6 / measure.cpu_seconds_per_million,
-        open_reviews: count("SELECT COUNT(*) FROM review_item WHERE state = 'open'").await.map_err(failed)?,
-        merges: count("SELECT COUNT(*) FROM person_redirect").await.map_err(failed)?,
+        open_reviews: count(Total::OpenReviews).await.map_err(failed)?,
+        merges: count(Total::Merges).await.map_err(failed)?,
         split: split.into(),
         scores: people::score(&people, &clusters),
         bytes_per_person: index.bytes_per_person().await,
@@ -93,8 +94,7 @@ fn share(part: Phase, spent: f64, all: f64) -> TimeShare {
 /// Returns each record's final person as a cluster number. It is read from the index, because records may move after they are
 /// first resolved.
 async fn clusters(store: &Store, entries: &[Entry]) -> Result<Vec<usize>, Error> {
-    let rows = store.read("SELECT reference, person_key FROM source_record", &[]).await?;
-    let persons: HashMap<String, String> = rows.iter().map(|row| (row.text(0), row.text(1))).collect();
+    let persons = repository::persons_by_reference(store).await?;
     let mut numbers: HashMap<&str, usize> = HashMap::new();
     let key = |entry: &Entry| persons.get(&entry.record_id).map_or("", String::as_str);
     Ok(entries

@@ -14,6 +14,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::meter::{Measure, Meter};
+use crate::repository::{self, Total};
 use crate::roles::{Role, RunningHub};
 use api::v1::keys;
 use crypto::signature::{
@@ -160,12 +161,10 @@ pub async fn measure_verifications(hub: &Arc<Hub>, requests: usize) -> Result<Ve
     let mut reports = 0;
     while reports < wanted {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        let rows = hub.store.read("SELECT COUNT(*) FROM verification_report", &[]).await.map_err(|error| error.fault())?;
-        reports = rows.first().map_or(0, |row| row.int(0));
+        reports = repository::total(&hub.store, Total::VerificationReports).await.map_err(|error| error.fault())?;
     }
     let measure = meter.stop((requests * banks().len()) as u64);
-    let sql = "SELECT COUNT(*) FROM verification_query WHERE state <> 'ANSWERED'";
-    let open = hub.store.read(sql, &[]).await.map_err(|error| error.fault())?.first().map_or(0, |row| row.int(0));
+    let open = repository::total(&hub.store, Total::UnansweredQueries).await.map_err(|error| error.fault())?;
     running.stop().await;
     if open > 0 {
         return Err(failed(&format!("{open} queries have no answer")));

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use super::meter::{Measure, Meter};
+use crate::repository;
 use adapter::{
     ingest::{AdapterContext, BatchLimiter},
     run::Poller,
@@ -137,8 +138,8 @@ pub(super) async fn delivered_count(hub: &Hub) -> u64 {
 
 /// Returns an error if there are any dead letters, because the benchmark would wait for those rows forever.
 pub(super) async fn dead_letter_error(hub: &Hub) -> Option<Fault> {
-    let rows = hub.store.read("SELECT code, COUNT(*) FROM dead GROUP BY code ORDER BY code", &[]).await.unwrap_or_default();
-    let counts: Vec<String> = rows.iter().map(|row| format!("{} with {}", row.int(1), row.text(0))).collect();
+    let rows = repository::dead_letters_by_code(&hub.store).await.unwrap_or_default();
+    let counts: Vec<String> = rows.iter().map(|(code, count)| format!("{count} with {code}")).collect();
     (!counts.is_empty()).then(|| {
         Fault::new(NOT_READY, format!("benchmark rows were rejected: {}", counts.join(", ")))
             .hint("the adapter or its schema has changed")

@@ -12,6 +12,7 @@ use super::{
     meter::{Measure, Meter},
     pipeline::{Rows, dead_letter_error, delivered_count, payment, start_with},
 };
+use crate::repository::{self, Total};
 use errors::Fault;
 use mapping::Row;
 use runtime::Hub;
@@ -124,8 +125,7 @@ pub async fn run(hub: &Arc<Hub>, scenario: SkewScenario, rows: u64) -> Result<Me
 
 /// Counts the facts that the rules have not evaluated yet.
 async fn due(hub: &Hub) -> Result<i64, Fault> {
-    let rows = hub.store.read("SELECT COUNT(*) FROM fact WHERE due > 0", &[]).await.map_err(|error| error.fault())?;
-    Ok(rows.first().map_or(0, |row| row.int(0)))
+    repository::total(&hub.store, Total::DueFacts).await.map_err(|error| error.fault())
 }
 
 /// Returns one of 9,000 generated names.

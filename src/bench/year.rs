@@ -13,6 +13,7 @@ use super::{
     pipeline::{NOT_READY, PAYMENTS, dead_letter_error, delivered_count, payments, start_with},
     trickle::{expect_rows, run_maintenance},
 };
+use crate::repository::{self, Total};
 use db::{Error, Store};
 use errors::Fault;
 use lake::{LakeOptions, LakeTarget};
@@ -114,7 +115,7 @@ async fn measure_storage(store: &Store, lake_bytes: i64, month: u64, records: u6
     let usage = storage_usage::current_usage(store).await?;
     let bytes = |part: &str| usage.get(part).map_or(0, |usage| usage.bytes);
     let ledger_rows = archive::close::count_older(store, i64::MAX).await?;
-    let receipts = store.read("SELECT COUNT(*) FROM receipt", &[]).await?.first().map_or(0, |row| row.int(0));
+    let receipts = repository::total(store, Total::Receipts).await?;
     Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), lake_bytes, ledger_rows, receipts })
 }
 

@@ -20,6 +20,7 @@ use tokio::{
 use zip::{ZipWriter, write::SimpleFileOptions};
 
 use super::{Global, init::NOT_WRITTEN, output, schema::unreadable};
+use crate::repository;
 use adapter::spec::CompileMode;
 use db::{Store, health};
 use errors::Fault;
@@ -138,18 +139,15 @@ async fn counts(store: &Store) -> Vec<(&'static str, String)> {
     {
         entries.push(("books.json", pretty(&json!(lines))));
     }
-    let dead = "SELECT code, stage, state, system, dataset, subscription, COUNT(*), MIN(at), MAX(at) FROM dead \
-                GROUP BY code, stage, state, system, dataset, subscription ORDER BY 1, 2, 3, 4, 5, 6";
-    if let Ok(rows) = store.read(dead, &[]).await {
-        let row = |row: &db::Row| {
-            json!({ "code": row.text(0), "stage": row.text(1), "state": row.text(2), "system": row.text(3), "dataset": row.text(4),
-                    "subscription": row.text(5), "letters": row.int(6), "first": row.int(7), "last": row.int(8) })
-        };
-        entries.push(("dead.json", pretty(&rows.iter().map(row).collect())));
+    if let Ok(groups) = repository::dead_letter_groups(store).await {
+        entries.push(("dead.json", pretty(&json!(groups))));
     }
-    if let Ok(rows) = store.read("SELECT queue, messages, at, settled, oldest_at FROM queue_depth ORDER BY queue", &[]).await {
-        let row = |row: &db::Row| json!({ "queue": row.text(0), "messages": row.int(1), "at": row.int(2), "settled": row.int(3), "oldest_at": row.int(4) });
-        entries.push(("queues.json", pretty(&rows.iter().map(row).collect())));
+    if let Ok(depths) = db::repository::queue_depths(store).await {
+        let depths = depths.iter().map(|depth| {
+            json!({ "queue": depth.queue, "messages": depth.messages, "at": depth.at, "settled": depth.settled,
+                "oldest_at": depth.oldest_at })
+        });
+        entries.push(("queues.json", pretty(&depths.collect())));
     }
     entries
 }

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, process::ExitCode, sync::Arc};
 
 use super::{Global, output};
+use crate::repository;
 use adapter::spec::{self, AdapterSpec};
 use adapter_tools::infer::{self, Drift};
 use doctor::{Category, Finding, Status};
@@ -37,8 +38,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 async fn drifts(global: &Global) -> Vec<Finding> {
     let Ok((config, store)) = global.store().await else { return Vec::new() };
     // Ignore errors here, because missing tables are already reported as a finding.
-    let rows = store.read("SELECT DISTINCT system FROM source_columns", &[]).await.unwrap_or_default();
-    let systems: Vec<String> = rows.iter().map(|row| row.text(0)).collect();
+    let systems = repository::systems_with_columns(&store).await.unwrap_or_default();
     if systems.is_empty() {
         return Vec::new();
     }

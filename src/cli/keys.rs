@@ -8,6 +8,7 @@ use std::{
 use serde_json::json;
 
 use super::{Global, control::user, load_checked_keys, output};
+use crate::repository;
 use control::reseal::{self, NOT_ROTATED};
 use db::{Store, process};
 use errors::Fault;
@@ -112,8 +113,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 async fn retire_old_keys(store: &Store, keys: &Keys, out: &Path) -> Result<(), Fault> {
     let failed = |error: db::Error| error.fault();
     let key = hex::encode(keys.ledger.verifying_key().as_bytes());
-    let sql = "SELECT seq FROM ledger WHERE chain = 'operator' AND kind = 'decided' AND body LIKE $1";
-    if store.read(sql, &[format!("%\"signer\":\"{key}\"%").into()]).await.map_err(failed)?.is_empty() {
+    if !repository::is_rotation_recorded(store, &key).await.map_err(failed)? {
         let mut tx = store.begin().await.map_err(failed)?;
         let body = json!({ "decision": "keys-rotate", "signer": key });
         Actor::new(&user(), keys).record_decision(&mut tx, "", body).await.map_err(failed)?;

@@ -3,14 +3,14 @@
 use std::process::ExitCode;
 
 use super::{Global, output};
+use crate::repository;
 use errors::Fault;
 use identity::index::keys::WRONG_KEY;
 
 pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
     // Reject an empty database. Migrating it would create tables that block the restore.
-    let steps = store.read_if_exists("_sqlx_migrations", "SELECT version FROM _sqlx_migrations LIMIT 1", &[]).await;
-    if steps.map_err(|error| error.fault())?.is_empty() {
+    if !repository::has_migrations(&store).await.map_err(|error| error.fault())? {
         let fault = Fault::new(output::NO_STORE, "the database is empty: no backup has been restored into it");
         return Err(fault.hint("restore the backup first, and check that `store.url` is the one that the service uses").into());
     }

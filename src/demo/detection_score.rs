@@ -5,7 +5,7 @@ use std::{collections::HashMap, io, path::Path};
 
 use serde_json::Value;
 
-use db::Row;
+use crate::repository::{self, RejectedRecord};
 use runtime::Hub;
 
 /// The counts of planted and rejected rows for one system.
@@ -52,11 +52,12 @@ struct PlantedErrors {
 /// The ground truth file or the database cannot be read.
 pub async fn score_detection(hub: &Hub, dir: &Path) -> io::Result<Vec<DetectionScore>> {
     let mut systems = planted(&dir.join("truth/faults.csv"))?;
-    let sql = "SELECT system, dataset, faults, body FROM dead WHERE state = 'rejected'";
-    let dead_letters = hub.store.read(sql, &[]).await.map_err(|error| io::Error::other(error.fault().to_string()))?;
+    let dead_letters =
+        repository::rejected_records(&hub.store).await.map_err(|error| io::Error::other(error.fault().to_string()))?;
     for dead_letter in &dead_letters {
-        let body = hub.keys.open(&dead_letter.text(3)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        systems.entry(dead_letter.text(0)).or_default().match_dead_letter(dead_letter, &body);
+        let body =
+            hub.keys.open(&dead_letter.encrypted_body).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        systems.entry(dead_letter.system.clone()).or_default().match_dead_letter(dead_letter, &body);
     }
     let has_adapter = |system: &str| hub.adapters.iter().any(|adapter| adapter.slug.as_str() == system);
     let mut scores: Vec<DetectionScore> =
@@ -89,20 +90,20 @@ impl PlantedErrors {
         self.found.push(false);
     }
 
-    fn match_dead_letter(&mut self, dead_letter: &Row, body: &Value) {
+    fn match_dead_letter(&mut self, dead_letter: &RejectedRecord, body: &Value) {
         self.rejected += 1;
-        let fault: Value = serde_json::from_str::<Value>(&dead_letter.text(2)).map_or(Value::Null, |faults| faults[0].clone());
+        let fault: Value = serde_json::from_str::<Value>(&dead_letter.faults).map_or(Value::Null, |faults| faults[0].clone());
         let located = fault["file"].as_str().and_then(|file| {
             // There is no body for a file rejected as a whole, or for an unreadable row.
             let rows = [fault["row"].as_u64(), body.is_null().then_some(0)];
             let candidates = rows.into_iter().flatten().find_map(|row| self.by_location.get(&(file.to_owned(), row)))?;
             candidates
                 .iter()
-                .find(|index| self.lines[**index].object.eq_ignore_ascii_case(&dead_letter.text(1)))
+                .find(|index| self.lines[**index].object.eq_ignore_ascii_case(&dead_letter.dataset))
                 .or_else(|| candidates.first())
                 .copied()
         });
-        if let Some(index) = located.or_else(|| self.by_body(&dead_letter.text(1), body)) {
+        if let Some(index) = located.or_else(|| self.by_body(&dead_letter.dataset, body)) {
             self.found[index] = true;
             self.true_positives += 1;
         }

@@ -6,6 +6,7 @@ use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use super::{RunningHub, with_listen_addresses};
+use crate::repository;
 use db::{Backend, Store};
 use errors::Fault;
 use runtime::Hub;
@@ -26,7 +27,7 @@ impl RunningHub {
 /// Returns whether the SQLite file was removed or replaced. This state lasts until the next start.
 pub(super) async fn is_database_file_gone(store: &Store) -> bool {
     store.backend() == Backend::Sqlite
-        && matches!(store.read("SELECT 1", &[]).await, Err(db::Error::Unreachable(why)) if why == db::FILE_GONE)
+        && matches!(repository::ping(store).await, Err(db::Error::Unreachable(why)) if why == db::FILE_GONE)
 }
 
 /// Returns whether a start failed because the database was unavailable, which does not mean that the new configuration is

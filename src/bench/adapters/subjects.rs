@@ -191,7 +191,7 @@ fn sql(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
     let bytes = fs::metadata(&path).map_or(0, |file| file.len());
     let bare: BaselineReader = {
         let (path, runtime) = (path.clone(), runtime.clone());
-        Box::new(move || runtime.block_on(tables::bare(&path, "SELECT * FROM subsidy ORDER BY updated_at, id")))
+        Box::new(move || runtime.block_on(tables::bare(&path, "subsidy", names)))
     };
     let (spec, object) = (context.spec.clone(), ObjectOptions::from(context.object));
     let decode: Decode = Box::new(move |each| runtime.block_on(tables::read(&spec, &object, &path, each)));

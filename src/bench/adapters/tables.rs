@@ -53,7 +53,8 @@ fn moment(number: u64) -> String {
 }
 
 /// Reads every column of every row as a string with `sqlx` alone, and returns the row count.
-pub async fn bare(path: &Path, statement: &str) -> RowCount {
+pub async fn bare(path: &Path, table: &str, [key, changed]: [&str; 2]) -> RowCount {
+    let statement = format!("SELECT * FROM {table} ORDER BY {changed}, {key}");
     let failed = |_| not_measured("sqlx failed");
     let mut connection = SqliteConnectOptions::new().filename(path).read_only(true).connect().await.map_err(failed)?;
     let mut rows = sqlx::query(sqlx::AssertSqlSafe(statement)).fetch(&mut connection);

@@ -9,9 +9,10 @@ use serde_json::{Value, json};
 pub(super) use certificate::check;
 
 use super::{Global, no_such_partner, output, sandbox};
+use crate::repository::{self, Evidence};
 use api::v1::keys;
 use certificate::{NO_CERTIFICATE, SUITE, sign};
-use db::{Arg, Error, Store};
+use db::{Error, Store};
 use errors::{Fault, Faults};
 use model::clock;
 use runtime::SecretsPolicy;
@@ -36,20 +37,10 @@ struct Check {
     name: &'static str,
     description: &'static str,
     hint: &'static str,
-    /// A query that returns a count. `$1` is the partner's slug, or its provider code for provider checks. `$2` is the
-    /// current time.
-    sql: &'static str,
+    evidence: Evidence,
     scope: CheckScope,
     /// Whether the count must be zero.
     expects_zero: bool,
-}
-
-impl Check {
-    async fn count(&self, store: &Store, subject: &str, now: i64) -> Result<i64, Error> {
-        let args: [Arg; 2] = [subject.into(), now.into()];
-        let used = if self.sql.contains("$2") { 2 } else { 1 };
-        Ok(store.read(self.sql, &args[..used]).await?.first().map_or(0, |row| row.int(0)))
-    }
 }
 
 /// The partners to which a check applies.
@@ -67,7 +58,7 @@ const CHECKS: [Check; 10] = [
         name: "key",
         description: "a public key is registered and not retired",
         hint: "`partner sandbox --public` with a new key",
-        sql: "SELECT COUNT(*) FROM partner_key WHERE partner = $1 AND (valid_to = 0 OR valid_to > $2)",
+        evidence: Evidence::ValidKeys,
         scope: CheckScope::Everybody,
         expects_zero: false,
     },
@@ -75,7 +66,7 @@ const CHECKS: [Check; 10] = [
         name: "signature",
         description: "a signed request was taken in the last 20 minutes",
         hint: "`partner call GET …/v1/meta/allowed`",
-        sql: "SELECT COUNT(*) FROM api_nonce WHERE partner = $1",
+        evidence: Evidence::SignedRequests,
         scope: CheckScope::Fetching,
         expects_zero: false,
     },
@@ -83,7 +74,7 @@ const CHECKS: [Check; 10] = [
         name: "idempotency",
         description: "a POST with an Idempotency-Key was done",
         hint: "acknowledge an event with /v1/events/ack",
-        sql: "SELECT COUNT(*) FROM api_answer WHERE partner = $1 AND state <> 'open'",
+        evidence: Evidence::IdempotentRequests,
         scope: CheckScope::Fetching,
         expects_zero: false,
     },
@@ -91,7 +82,7 @@ const CHECKS: [Check; 10] = [
         name: "delivery",
         description: "a delivery was fetched and acknowledged",
         hint: "read /v1/events, then /v1/events/ack",
-        sql: "SELECT COUNT(*) FROM mailbox_head WHERE partner = $1 AND acknowledged > skipped",
+        evidence: Evidence::AcknowledgedMailbox,
         scope: CheckScope::Fetching,
         expects_zero: false,
     },
@@ -99,7 +90,7 @@ const CHECKS: [Check; 10] = [
         name: "answer",
         description: "a query was answered",
         hint: "POST /v1/answers, or reply to the call or the file",
-        sql: "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = 'ANSWERED'",
+        evidence: Evidence::Answers,
         scope: CheckScope::Provider,
         expects_zero: false,
     },
@@ -107,7 +98,7 @@ const CHECKS: [Check; 10] = [
         name: "found",
         description: "somebody was found, with accounts or things",
         hint: "`partner trigger outcome found`, then answer FOUND",
-        sql: "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = 'ANSWERED' AND outcome = 'FOUND'",
+        evidence: Evidence::FoundAnswers,
         scope: CheckScope::Provider,
         expects_zero: false,
     },
@@ -115,7 +106,7 @@ const CHECKS: [Check; 10] = [
         name: "none",
         description: "somebody was not known",
         hint: "`partner trigger outcome none`, then answer NONE",
-        sql: "SELECT COUNT(*) FROM verification_query WHERE provider = $1 AND state = 'ANSWERED' AND outcome = 'NONE'",
+        evidence: Evidence::NoneAnswers,
         scope: CheckScope::Provider,
         expects_zero: false,
     },
@@ -123,8 +114,7 @@ const CHECKS: [Check; 10] = [
         name: "refusal",
         description: "an answer was refused, and a right one followed",
         hint: "send an answer without a balance, read which field is wrong, then answer again",
-        sql: "SELECT COUNT(*) FROM verification_refusal r JOIN verification_query q ON q.query_no = r.query_no \
-              WHERE r.provider = $1 AND q.state = 'ANSWERED' AND q.answered_at >= r.at",
+        evidence: Evidence::ResolvedRejections,
         scope: CheckScope::Provider,
         expects_zero: false,
     },
@@ -132,7 +122,7 @@ const CHECKS: [Check; 10] = [
         name: "correction",
         description: "an answer was corrected",
         hint: "answer the same query once more, with another balance",
-        sql: "SELECT COUNT(*) FROM verification_earlier e JOIN verification_query q ON q.query_no = e.query_no WHERE q.provider = $1",
+        evidence: Evidence::CorrectedAnswers,
         scope: CheckScope::Provider,
         expects_zero: false,
     },
@@ -140,9 +130,7 @@ const CHECKS: [Check; 10] = [
         name: "right answers",
         description: "no refused answer is left without a right one",
         hint: "`verify status` shows the code",
-        // Exclude requests that were closed by advancing the sandbox clock, because they no longer accept answers.
-        sql: "SELECT COUNT(*) FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
-              WHERE q.provider = $1 AND q.state <> 'ANSWERED' AND q.fault IN ('CH-6710', 'CH-6711') AND v.state <> 'CLOSED'",
+        evidence: Evidence::UnresolvedRejections,
         scope: CheckScope::Provider,
         expects_zero: true,
     },
@@ -187,8 +175,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 
 async fn run_checks(store: &Store, providers: &ProviderRegistry, partner: &str, now: i64) -> Result<Vec<Value>, Error> {
     let provider = providers.of_partner(partner);
-    let mailbox_sql = "SELECT cursor FROM mailbox_head WHERE partner = $1 AND cursor > skipped";
-    let fetches = provider.is_none() || !store.read(mailbox_sql, &[partner.into()]).await?.is_empty();
+    let fetches = provider.is_none() || repository::has_used_mailbox(store, partner).await?;
     let mut checks = Vec::new();
     for check in &CHECKS {
         let subject = match (&provider, check.scope) {
@@ -197,7 +184,7 @@ async fn run_checks(store: &Store, providers: &ProviderRegistry, partner: &str, 
             (_, CheckScope::Fetching) if !fetches => continue,
             _ => partner,
         };
-        let count = check.count(store, subject, now).await?;
+        let count = repository::count_evidence(store, check.evidence, subject, now).await?;
         let passed = (count == 0) == check.expects_zero;
         let mut line = json!({ "check": check.name, "what": check.description, "passed": passed, "count": count });
         if !passed {

@@ -5,6 +5,7 @@ use std::{io::Write, process::ExitCode};
 use serde_json::{Value, json};
 
 use super::super::{Global, control::user, output};
+use crate::repository;
 use api::v1::keys;
 use crypto::signature::algorithm;
 use errors::{Code, Fault, Faults};
@@ -75,11 +76,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 /// Returns the holder and serial of the institution's non-expiring keys under other partners. Key rotation does not retire
 /// them, because the institution may need both.
 async fn keys_elsewhere(sites: &InstitutionConnections, institution: &str, partner: &str) -> Result<Vec<(String, i64)>, Fault> {
-    let sql = "SELECT partner, serial FROM partner_key \
-               WHERE substr(partner, length(partner) - length($1) + 1) = $1 AND partner <> $2 AND valid_to = 0 ORDER BY partner";
-    let args = [format!(":{institution}").into(), format!("{partner}:{institution}").into()];
-    let rows = sites.store.read(sql, &args).await.map_err(|error| error.fault())?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+    repository::keys_under_other_partners(&sites.store, institution, partner).await.map_err(|error| error.fault())
 }
 
 /// Prints the answer and, unlike [`output::json`], fails if standard output is closed. It uses a single write, because a
