@@ -387,6 +387,37 @@ pub(crate) async fn persons_with_unlogged_merges(store: &Store) -> Result<Vec<Pe
     store.read(sql, &[]).await.map(all)
 }
 
+/// A split that supervision has not processed yet.
+pub struct UnsupervisedSplit {
+    pub id: String,
+    pub person_key: String,
+    pub other_key: String,
+}
+
+/// Lists up to `limit` splits that supervision has not processed yet.
+///
+/// # Errors
+/// The database failed.
+pub async fn unsupervised_splits(store: &Store, limit: i64) -> Result<Vec<UnsupervisedSplit>, Error> {
+    let sql = "SELECT id, person_key, other_key FROM identity_event WHERE looked = 0 AND kind = 'person.split' LIMIT $1";
+    let rows = store.read(sql, &[limit.into()]).await?;
+    Ok(rows.iter().map(|row| UnsupervisedSplit { id: row.text(0), person_key: row.text(1), other_key: row.text(2) }).collect())
+}
+
+/// Marks splits as processed by supervision. On PostgreSQL, skips splits that are being published, because the publisher locks
+/// the same rows in a different order. They are processed again later.
+///
+/// # Errors
+/// The database failed.
+pub async fn mark_splits_supervised(tx: &mut Tx, splits: &[UnsupervisedSplit]) -> Result<(), Error> {
+    const SKIP_LOCKED: &str =
+        " AND EXISTS (SELECT 1 FROM identity_event e WHERE e.id = value ->> 0 FOR NO KEY UPDATE SKIP LOCKED)";
+    let sql = "UPDATE identity_event SET looked = 1 FROM {rows} WHERE identity_event.id = value ->> 0";
+    let skip_locked = if tx.backend() == db::Backend::Postgres { SKIP_LOCKED } else { "" };
+    tx.execute(&format!("{sql}{skip_locked}"), &[Arg::rows(splits.iter().map(|split| &split.id))]).await?;
+    Ok(())
+}
+
 /// Returns the oldest unpublished merges and splits.
 ///
 /// # Errors

@@ -164,6 +164,64 @@ pub(crate) async fn lock_households(tx: &mut Tx) -> Result<(), Error> {
     tx.execute(sql, &[]).await.map(drop)
 }
 
+const NEXT_RULES_REVISION: &str = "INSERT INTO identity_turn (name, turn) VALUES ('rules', 1) \
+     ON CONFLICT (name) DO UPDATE SET turn = identity_turn.turn + 1";
+
+/// Returns the counter of saved supervision results, which rule engines use for optimistic locking.
+///
+/// # Errors
+/// The database failed.
+pub async fn rules_revision(store: &Store) -> Result<i64, Error> {
+    let sql = "SELECT turn FROM identity_turn WHERE name = 'rules'";
+    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// Increments the counter of saved supervision results, and so locks it until commit.
+///
+/// # Errors
+/// The database failed.
+pub async fn increment_rules_revision(tx: &mut Tx) -> Result<(), Error> {
+    tx.put(NEXT_RULES_REVISION, Vec::new()).await
+}
+
+/// Increments the counter of saved supervision results if it is still `expected`, and returns whether it was.
+///
+/// # Errors
+/// The database failed.
+pub async fn increment_rules_revision_from(tx: &mut Tx, expected: i64) -> Result<bool, Error> {
+    Ok(tx.execute(&format!("{NEXT_RULES_REVISION} WHERE identity_turn.turn = $1"), &[expected.into()]).await? > 0)
+}
+
+/// A merge that supervision has not processed yet.
+pub struct UnsupervisedMerge {
+    pub old_key: String,
+    pub new_key: String,
+}
+
+/// Lists up to `limit` merges that supervision has not processed yet.
+///
+/// # Errors
+/// The database failed.
+pub async fn unsupervised_merges(store: &Store, limit: i64) -> Result<Vec<UnsupervisedMerge>, Error> {
+    let sql = "SELECT old_key, new_key FROM person_redirect WHERE looked = 0 ORDER BY old_key LIMIT $1";
+    Ok(store
+        .read(sql, &[limit.into()])
+        .await?
+        .iter()
+        .map(|row| UnsupervisedMerge { old_key: row.text(0), new_key: row.text(1) })
+        .collect())
+}
+
+/// Marks merges as processed by supervision.
+///
+/// # Errors
+/// The database failed.
+pub async fn mark_merges_supervised(tx: &mut Tx, merges: &[UnsupervisedMerge]) -> Result<(), Error> {
+    let sql = "UPDATE person_redirect SET looked = 1 WHERE old_key IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[Arg::rows(merges.iter().map(|merge| &merge.old_key))]).await?;
+    Ok(())
+}
+
 /// Returns the check values of the current and the next encryption key. Empty if the database is not migrated yet.
 pub(crate) async fn encryption_key_checks(store: &Store) -> Result<Vec<KeyCheck>, Error> {
     let sql = "SELECT sealed, name FROM identity_key_check WHERE name IN ('aes', 'aes-next') ORDER BY name";
@@ -368,6 +426,56 @@ pub(crate) async fn number_holders(tx: &mut Tx, hashes: &[&str]) -> Result<Vec<N
     let sql = "SELECT i.number_hash, i.person_key FROM {rows} JOIN person_identifier i ON i.number_hash = value ->> 'h' AND i.active = 1";
     let rows: Value = hashes.iter().map(|hash| json!({"h": hash})).collect();
     tx.read(sql, &[Arg::from(&rows)]).await.map(all)
+}
+
+/// The person who holds an ID number.
+pub struct HolderWithProfile {
+    pub number_hash: String,
+    /// The current person key, after any merge.
+    pub person_key: String,
+    /// The encrypted profile, or empty.
+    pub profile: String,
+}
+
+/// Finds the persons who hold the active ID numbers with these hashes.
+///
+/// # Errors
+/// The database failed.
+pub async fn holders_with_profiles(store: &Store, hashes: &[&str]) -> Result<Vec<HolderWithProfile>, Error> {
+    let sql = "SELECT i.number_hash, COALESCE(r.new_key, i.person_key), p.profile FROM person_identifier i \
+               LEFT JOIN person_redirect r ON r.old_key = i.person_key LEFT JOIN person p ON p.person_key = COALESCE(r.new_key, i.person_key) \
+               WHERE i.active = 1 AND i.number_hash IN (SELECT value ->> 0 FROM {rows})";
+    let hashes: Vec<[&str; 1]> = hashes.iter().map(|hash| [*hash]).collect();
+    let rows = store.read(sql, &[json!(hashes).to_string().into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| HolderWithProfile { number_hash: row.text(0), person_key: row.text(1), profile: row.text(2) })
+        .collect())
+}
+
+/// Returns the other encrypted ID numbers of the persons who hold these numbers, each with its index in `hashes`. Also returns
+/// an empty number for the few persons whose records may have a number ending in 000.
+///
+/// # Errors
+/// The database failed.
+pub async fn other_numbers_of_holders(store: &Store, hashes: &[String]) -> Result<Vec<(usize, String)>, Error> {
+    let sql = "SELECT CAST(value ->> 1 AS BIGINT), b.number FROM {rows} CROSS JOIN person_identifier a CROSS JOIN person_identifier b \
+               WHERE a.number_hash = value ->> 0 AND a.active = 1 AND b.person_key = a.person_key AND b.active = 1 \
+               AND b.number_hash <> a.number_hash \
+               UNION ALL SELECT CAST(value ->> 1 AS BIGINT), '' FROM {rows} CROSS JOIN person_identifier a CROSS JOIN person_uncut u \
+               WHERE a.number_hash = value ->> 0 AND a.active = 1 AND u.person_key = a.person_key";
+    let rows = store.read(sql, &[Arg::rows(hashes.iter().zip(0_i64..))]).await?;
+    Ok(rows.iter().map(|row| (usize::try_from(row.int(0)).unwrap_or_default(), row.text(1))).collect())
+}
+
+/// Returns the active encrypted ID numbers of a person, following a merge.
+///
+/// # Errors
+/// The database failed.
+pub async fn active_numbers_after_merge(store: &Store, person_key: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT number FROM person_identifier WHERE active = 1 \
+               AND person_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
+    Ok(store.read(sql, &[person_key.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
 /// Returns the given number hashes that have a holder.

@@ -15,7 +15,6 @@ use time::Date;
 
 use super::{
     error::{BAD_REQUEST, Error},
-    foreign,
     repository::records::{self, EligibilityRecord, Resident},
     snapshot::{PersonRecords, Snapshot},
     status::{EligibilityFact, ends_by_deletion},
@@ -23,6 +22,7 @@ use super::{
 use db::Store;
 use errors::Fault;
 use identity::index::{IdentityKeys, number::is_dummy, zero_numbers};
+use identity::repository::persons;
 use model::{
     china::{
         residence::{self, HouseholdRecord},
@@ -115,7 +115,7 @@ impl EligibilityRegister {
 
     async fn read(&self, hashes: &[&str], numbers: &[&str]) -> Result<FxHashMap<String, PersonRecords>, db::Error> {
         let mut persons_by_hash: FxHashMap<String, PersonRecords> = FxHashMap::default();
-        for holder in foreign::number_holders(&self.store, hashes).await? {
+        for holder in persons::holders_with_profiles(&self.store, hashes).await? {
             let name = self.identity.name(&holder.profile).unwrap_or_default();
             persons_by_hash.insert(
                 holder.number_hash,

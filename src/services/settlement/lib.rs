@@ -8,7 +8,6 @@ mod amounts;
 pub mod case;
 pub mod eligibility;
 mod error;
-mod foreign;
 pub mod institution_api;
 pub mod policy;
 pub mod processing;

@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::{NO_ALERT, causes, foreign, list};
+use super::{NO_ALERT, causes, list};
 use db::{Error, Store, Tx};
 use errors::{Code, Fault};
+use identity::repository::persons;
 use ledger::{Entry, Kind, chain};
 use model::clock;
 use settings::keys::Keys;
@@ -137,7 +138,7 @@ async fn suppress_without_audit(store: &Store, id: &str, note: &str) -> Result<b
 /// running rule batches, which could add causes on the assumption that it is open.
 async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
     // This blocks new results until commit, and must come before any lock on an alert.
-    foreign::increment_rules_revision(tx).await?;
+    persons::increment_rules_revision(tx).await?;
     let evidence = facts::evidence_of_alert(tx, &task.id).await?;
     Ok(task.causes.as_ref().is_none_or(|shown| evidence.is_none_or(|evidence| causes::digest(&evidence) == *shown)))
 }

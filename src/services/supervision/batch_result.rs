@@ -1,7 +1,7 @@
 //! The result of evaluating rules on one batch of facts, and how it is saved.
 
-use super::foreign;
 use db::{Error, Rows, Store};
+use identity::repository::persons;
 use versions::facts::alert::{self, Alert};
 use versions::repository::facts::{self, EvaluatedFact};
 
@@ -27,7 +27,7 @@ impl BatchResult {
     /// result would undo it without leaving anything due.
     pub async fn save(self, store: &Store) -> Result<bool, Error> {
         let mut tx = store.begin().await?;
-        if !foreign::increment_rules_revision_from(&mut tx, self.revision).await? {
+        if !persons::increment_rules_revision_from(&mut tx, self.revision).await? {
             return Ok(false);
         }
         alert::prepare_reopening(&mut tx, self.reopened.iter().collect()).await?;

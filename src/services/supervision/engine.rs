@@ -16,13 +16,13 @@ use super::{
     batch_result::BatchResult,
     causes,
     evaluate::{MAX_STEPS, evaluate_unit},
-    foreign,
     gather::{FactBatch, due_of_crowds, due_of_same_persons, gather, gather_around},
     pages::FactPages,
     rule::Rule,
 };
 use db::{Error, Rows, Store, sealed};
 use errors::Fault;
+use identity::repository::{changes, persons};
 use ledger::books;
 use mapping::MapRuntime;
 use model::{china::keyed_hash::KeyedHash, clock};
@@ -120,7 +120,7 @@ impl RuleEngine {
     /// Evaluates the rules on the facts that have been due longest, without saving the result. Returns `None` if nothing is
     /// due.
     pub(super) async fn evaluate_due(&self) -> Result<Option<BatchResult>, Error> {
-        let revision = foreign::rules_revision(&self.store).await?;
+        let revision = persons::rules_revision(&self.store).await?;
         let first = facts::longest_due(&self.store, BATCH_SIZE).await?;
         if first.is_empty() {
             return Ok(None);
@@ -167,25 +167,25 @@ impl RuleEngine {
 
     /// Marks the facts of merged persons as due, because they must now be evaluated together.
     async fn follow_merges(&self) -> Result<(), Error> {
-        let merged = foreign::unsupervised_merges(&self.store, BATCH_SIZE).await?;
+        let merged = persons::unsupervised_merges(&self.store, BATCH_SIZE).await?;
         if merged.is_empty() {
             return Ok(());
         }
         let mut tx = self.store.begin().await?;
         mark_due(&mut tx, merged.iter().map(|merge| &merge.new_key).collect()).await?;
-        foreign::mark_merges_supervised(&mut tx, &merged).await?;
+        persons::mark_merges_supervised(&mut tx, &merged).await?;
         tx.commit().await
     }
 
     /// Marks the facts of split persons as due, because an alert on their combined facts may hold for neither.
     async fn follow_splits(&self) -> Result<(), Error> {
-        let split = foreign::unsupervised_splits(&self.store, BATCH_SIZE).await?;
+        let split = changes::unsupervised_splits(&self.store, BATCH_SIZE).await?;
         if split.is_empty() {
             return Ok(());
         }
         let mut tx = self.store.begin().await?;
         mark_due(&mut tx, split.iter().flat_map(|one| [&one.person_key, &one.other_key]).collect()).await?;
-        foreign::mark_splits_supervised(&mut tx, &split).await?;
+        changes::mark_splits_supervised(&mut tx, &split).await?;
         tx.commit().await
     }
 

@@ -11,7 +11,6 @@ mod causes;
 mod condition_input;
 pub mod engine;
 mod evaluate;
-mod foreign;
 mod gather;
 mod pages;
 pub mod removed;

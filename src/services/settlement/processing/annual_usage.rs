@@ -2,14 +2,12 @@
 //! the sum of both rows.
 
 use super::{Error, Settlement, SettlementRequest, SettlementService};
-use crate::{
-    foreign,
-    repository::{
-        settlements::{self, ActiveSettlement},
-        usage::{self, UsageKey, YearUsage},
-    },
+use crate::repository::{
+    settlements::{self, ActiveSettlement},
+    usage::{self, UsageKey, YearUsage},
 };
 use identity::index::zero_numbers;
+use identity::repository::persons;
 
 impl SettlementService {
     /// For each ID number, returns the hashes of all ID numbers of that person, sorted in lock order.
@@ -18,7 +16,7 @@ impl SettlementService {
         let hashes: Vec<String> = numbers.iter().map(|number| identity.number_hash(number)).collect();
         let mut holders: Vec<Vec<String>> = numbers.iter().map(|number| vec![self.hash.hex(number)]).collect();
         let mut indexes = Vec::new();
-        for (index, other) in foreign::other_numbers_of_holders(&self.store, &hashes).await? {
+        for (index, other) in persons::other_numbers_of_holders(&self.store, &hashes).await? {
             if other.is_empty() {
                 indexes.push(index);
             } else {
@@ -52,7 +50,7 @@ impl SettlementService {
             return Ok(None);
         }
         let own = request.person_hash(&self.hash);
-        for encrypted in foreign::active_numbers_after_merge(&self.store, &request.person_key).await? {
+        for encrypted in persons::active_numbers_after_merge(&self.store, &request.person_key).await? {
             let number = self.register.identity.number(&encrypted).ok_or_else(db::sealed::decryption_error)?;
             let names = self.usage_row_keys(&[&number]).await?.concat();
             if names.contains(&own) {
