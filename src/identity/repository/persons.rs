@@ -624,3 +624,9 @@ pub(crate) async fn upsert_name_hashes(tx: &mut Tx, hashes: &[NameHash<'_>]) -> 
          ON CONFLICT (person_key) DO UPDATE SET hash = excluded.hash WHERE person_find.hash <> excluded.hash";
     tx.execute(sql, &[Arg::rows(hashes)]).await.map(drop)
 }
+
+/// Returns whether the database is bound to an HMAC key. A database that has not been migrated is not.
+pub async fn has_hmac_check(store: &Store) -> Result<bool, Error> {
+    let sql = "SELECT name FROM identity_key_check WHERE name = 'hmac'";
+    Ok(!store.read_if_exists("identity_key_check", sql, &[]).await?.is_empty())
+}

@@ -189,7 +189,7 @@ async fn has_keys(url: &str) -> Result<bool, db::Error> {
         return Ok(false);
     }
     let store = Store::open(url).await?;
-    let is_bound = crate::repository::has_hmac_check(&store).await;
+    let is_bound = identity::repository::persons::has_hmac_check(&store).await;
     store.close().await;
     is_bound
 }

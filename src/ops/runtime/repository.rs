@@ -85,9 +85,3 @@ pub(crate) async fn in_flight(store: &Store, deliveries: &[RoutedDelivery]) -> R
     let rows = deliveries.iter().map(|one| (one.id.as_str(), one.event.as_str(), one.occurrence.as_str(), one.receiver.as_str()));
     Ok(store.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect())
 }
-
-/// Returns whether the database is bound to an HMAC key. A database that has not been migrated is not.
-pub(crate) async fn has_hmac_check(store: &Store) -> Result<bool, Error> {
-    let sql = "SELECT name FROM identity_key_check WHERE name = 'hmac'";
-    Ok(!store.read_if_exists("identity_key_check", sql, &[]).await?.is_empty())
-}
