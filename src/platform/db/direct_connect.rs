@@ -9,7 +9,7 @@ use super::{
     incompatible::Incompatibility,
     primary,
 };
-use crate::repository::catalogue;
+use crate::catalogue;
 use settings::sqlite;
 use urls::multi_host;
 

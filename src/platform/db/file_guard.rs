@@ -13,7 +13,7 @@ use sqlx::{AnyConnection, AnyPool, Connection, Row as _};
 use tokio::sync::Mutex;
 
 use super::{Error, FILE_GONE, UNREACHABLE, with_timeout};
-use crate::repository::catalogue;
+use crate::catalogue;
 use errors::Fault;
 use files::durable::{if_exists, is_same_file};
 use settings::sqlite;

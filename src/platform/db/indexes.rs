@@ -9,7 +9,7 @@ use super::{
     health::{self, ConnectError},
     migrations,
 };
-use crate::repository::catalogue;
+use crate::catalogue;
 
 /// An index that the database should have.
 #[derive(Debug, Clone, PartialEq, Eq)]

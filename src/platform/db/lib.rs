@@ -23,6 +23,7 @@ use sqlx::AnyPool;
 
 mod archive_storage;
 mod arg;
+mod catalogue;
 mod direct_connect;
 mod error;
 mod file_guard;
@@ -64,7 +65,6 @@ pub use tx::Tx;
 use arg::bind;
 use file_guard::FileGuard;
 use pooled_connection::PooledConnection;
-use repository::catalogue;
 use write_lock::WriteLock;
 
 use model::opaque::Opaque;
@@ -178,7 +178,7 @@ impl Store {
         }
         let mut tx = self.begin().await?;
         match self.backend {
-            Backend::Sqlite => catalogue::rewrite_first_page(&mut tx).await?,
+            Backend::Sqlite => repository::rewrite_first_page(&mut tx).await?,
             Backend::Postgres => {
                 if tx.read(catalogue::WRITE_TO_WAL, &[]).await?.is_empty() {
                     return tx.track_failure(Err(Error::Unreachable(error::READ_ONLY.to_owned())));

@@ -13,7 +13,7 @@ use sqlx::{Any, AnyConnection, AnyPool, Connection, Executor, Row as _, pool::Po
 use tokio::{sync::Mutex, time::timeout};
 
 use super::pool::poll_eagerly;
-use crate::repository::catalogue;
+use crate::catalogue;
 
 /// How long a connection may stay silent before each check of the server. Also the timeout of that check.
 const WATCHDOG_INTERVAL: Duration = Duration::from_secs(5);

@@ -19,7 +19,7 @@ use super::{
     error::{login_rejection, unusable},
     pool, setup,
 };
-use crate::repository::catalogue;
+use crate::catalogue;
 use urls::multi_host::{certificate_rejection, for_client};
 
 /// The probe interval. `PROBE_TIMEOUT` is the probe timeout.

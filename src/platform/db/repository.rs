@@ -4,9 +4,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::{Value, json};
 
-use crate::{Error, Row, Store, Tx};
+use crate::{Error, Row, Store, Tx, catalogue};
 
-pub(crate) mod catalogue;
 pub(crate) mod pages;
 pub(crate) mod process;
 
@@ -173,4 +172,10 @@ pub(crate) async fn shift_mailbox_entries(tx: &mut Tx, partner: &str, offset: i6
 pub(crate) async fn shift_mailbox_head(tx: &mut Tx, partner: &str, offset: i64) -> Result<(), Error> {
     let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2, skipped = skipped + $2 WHERE partner = $1";
     tx.execute(sql, &[partner.into(), offset.into()]).await.map(drop)
+}
+
+/// Makes SQLite write without changing any data. Setting the version rewrites the first page.
+pub(crate) async fn rewrite_first_page(tx: &mut Tx) -> Result<(), Error> {
+    let version = tx.read("PRAGMA user_version", &[]).await?.first().map_or(0, |row| row.int(0));
+    tx.execute(&format!("PRAGMA user_version = {version}"), &[]).await.map(drop)
 }

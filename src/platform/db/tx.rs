@@ -6,7 +6,7 @@ use super::{
     Arg, Backend, Error, Pending, Row, Store, arg::bind, error::READ_ONLY, pooled_connection::PooledConnection, with_timeout,
     write_lock::WriteGuard,
 };
-use crate::repository::catalogue;
+use crate::catalogue;
 use telemetry::record;
 
 /// A write transaction.

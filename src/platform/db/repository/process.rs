@@ -4,9 +4,9 @@ use std::{collections::BTreeMap, time::Duration};
 
 use serde_json::json;
 
-use super::catalogue::now;
 use crate::{
     Backend, Error, Row, Store, Tx,
+    catalogue::now,
     health::{self, ConnectError},
 };
 use model::clock;

@@ -1,6 +1,6 @@
 //! Statements about the database server itself: its catalogue, clock, locks and replication state.
 
-use crate::{Backend, Error, Tx};
+use crate::Backend;
 
 /// Returns the database path with symlinks resolved, or an empty string in memory. Reading a table opens the WAL and takes
 /// the lock.
@@ -51,10 +51,4 @@ pub(crate) fn table_exists(backend: Backend) -> &'static str {
         Backend::Sqlite => "SELECT name FROM sqlite_master WHERE name = $1",
         Backend::Postgres => "SELECT $1 WHERE to_regclass($1) IS NOT NULL",
     }
-}
-
-/// Makes SQLite write without changing any data. Setting the version rewrites the first page.
-pub(crate) async fn rewrite_first_page(tx: &mut Tx) -> Result<(), Error> {
-    let version = tx.read("PRAGMA user_version", &[]).await?.first().map_or(0, |row| row.int(0));
-    tx.execute(&format!("PRAGMA user_version = {version}"), &[]).await.map(drop)
 }
