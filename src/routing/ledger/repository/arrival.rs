@@ -413,3 +413,13 @@ pub async fn event_ids_of(tx: &mut Tx, key: &str) -> Result<Vec<String>, Error> 
     let sql = "SELECT event_id FROM person_event WHERE person_key = $1";
     Ok(tx.read(sql, &[key.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
+
+/// Returns the events that hold a record of any of the persons. `person_keys` is a JSON array of one-element arrays.
+///
+/// # Errors
+/// The database failed.
+pub async fn events_with_records_of_persons(store: &Store, person_keys: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[person_keys.into()]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}

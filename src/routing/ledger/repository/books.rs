@@ -193,3 +193,13 @@ pub async fn oldest_unsettled_day(store: &Store) -> Result<Option<String>, Error
     let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what IN ('open', 'parked') GROUP BY bookdate HAVING SUM(records) > 0) AS days";
     Ok(store.read(sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
 }
+
+/// Returns the latest day on which any source submitted records.
+///
+/// # Errors
+/// The database failed.
+pub async fn newest_bookdate(store: &Store) -> Result<Option<String>, Error> {
+    let sql = "SELECT bookdate FROM handed_over ORDER BY bookdate DESC LIMIT 1";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.first().map(|row| row.text(0)))
+}

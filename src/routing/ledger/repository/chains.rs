@@ -1,6 +1,9 @@
 //! The hash chains: the tables `ledger`, `ledger_head`, `ledger_checkpoint`, `ledger_root` and `ledger_near`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use serde::{Deserialize, Serialize};
 
@@ -420,4 +423,126 @@ pub async fn routing_chain_heads(store: &Store) -> Result<Vec<(String, i64)>, Er
 pub async fn decision_bodies(store: &Store, event_id: &str) -> Result<Vec<String>, Error> {
     let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'decided' ORDER BY at DESC, seq DESC";
     Ok(store.read(sql, &[event_id.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns the bodies of the access entries about `event_id` that were written after `since`.
+///
+/// # Errors
+/// The database failed.
+pub async fn access_bodies_since(store: &Store, event_id: &str, since: i64) -> Result<Vec<String>, Error> {
+    let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'seen' AND at > $2";
+    let rows = store.read(sql, &[event_id.into(), since.into()]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// Counts the unpacked entries about `event_id`.
+///
+/// # Errors
+/// The database failed.
+pub async fn count_entries_of_event(store: &Store, event_id: &str) -> Result<i64, Error> {
+    let sql = "SELECT COUNT(*) FROM ledger WHERE event_id = $1";
+    let rows = store.read(sql, &[event_id.into()]).await?;
+    Ok(rows.first().map_or(0, |row| row.int(0)))
+}
+
+/// Returns the names of the routers' chains.
+///
+/// # Errors
+/// The database failed.
+pub async fn router_chain_names(store: &Store) -> Result<Vec<String>, Error> {
+    let sql = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%'";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// SQL condition that matches one of [`AuditQuery::officer_patterns`].
+/// It uses `lower` because `LIKE` is case-sensitive on PostgreSQL but not on SQLite.
+pub const OFFICER_CONDITION: &str = "($1 = '' OR lower(body) LIKE lower($1) ESCAPE '!' OR lower(body) LIKE lower($2) ESCAPE '!' \
+     OR lower(body) LIKE lower($3) ESCAPE '!')";
+
+/// The part of one chain that an [`AuditQuery`] reads.
+pub struct AuditWindow {
+    pub chain: &'static str,
+    /// The range of sequence numbers. The start is exclusive and the end inclusive.
+    pub after: i64,
+    pub up_to: i64,
+    /// Whether to read only the access entries.
+    pub only_accesses: bool,
+}
+
+/// Selects entries for one table of the audit log page.
+pub struct AuditQuery<'a> {
+    pub windows: Vec<AuditWindow>,
+    /// The chains whose access entries belong in the table of accesses.
+    pub access_chains: [&'static str; 2],
+    /// Whether to select those access entries, or all other entries.
+    pub wants_accesses: bool,
+    /// `LIKE` patterns that match one officer's entries, or empty strings for all officers.
+    pub officer_patterns: &'a [String; 3],
+    /// Maximum number of entries read from each window, newest first.
+    pub limit: usize,
+}
+
+/// A ledger entry as the audit log page shows it.
+pub struct AuditRow {
+    pub at: i64,
+    pub event_id: String,
+    pub kind: String,
+    pub system: String,
+    pub body: String,
+    /// The entry's reference, as `chain#seq`.
+    pub proof: String,
+}
+
+impl AuditQuery<'_> {
+    fn source(&self) -> String {
+        // `Continued` entries describe the chain itself, and are checked by the verification.
+        let all = format!("kind <> '{}'", crate::Kind::Continued.as_str());
+        let is_seen = format!("kind = '{}'", crate::Kind::Seen.as_str());
+        let limit = self.limit;
+        let newest = |&AuditWindow { chain, after: from, up_to: to, only_accesses }: &AuditWindow| {
+            let kinds = if only_accesses { &is_seen } else { &all };
+            format!(
+                "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq, system FROM ledger WHERE chain = '{chain}' \
+             AND seq > {from} AND seq <= {to} AND {kinds} AND {OFFICER_CONDITION} ORDER BY seq DESC LIMIT {limit}) AS of_{chain}"
+            )
+        };
+        let [first, second] = self.access_chains;
+        let is_access = format!("chain IN ('{first}', '{second}') AND {is_seen}");
+        let wanted = if self.wants_accesses { is_access } else { format!("NOT ({is_access})") };
+        let parts = self.windows.iter().map(newest).collect::<Vec<_>>().join(" UNION ALL ");
+        format!("FROM ({parts}) AS log WHERE {wanted}")
+    }
+
+    fn args(&self) -> [Arg; 3] {
+        self.officer_patterns.each_ref().map(|text| text.as_str().into())
+    }
+
+    /// Counts the selected entries.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn count(&self, store: &Store) -> Result<usize, Error> {
+        let log = self.source();
+        let count = store.read(&format!("SELECT COUNT(*) {log}"), &self.args()).await?.first().map_or(0, |row| row.int(0));
+        Ok(usize::try_from(count).unwrap_or_default())
+    }
+
+    /// Loads a `range` of the selected entries, newest first.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn page(&self, store: &Store, range: Range<usize>) -> Result<Vec<AuditRow>, Error> {
+        let log = self.source();
+        let sql = format!(
+            "SELECT at, kind, event_id, body, chain, seq, system {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",
+            range.len(),
+            range.start
+        );
+        let written = |row: &Row| {
+            let [kind, event_id, body, chain, system] = [1, 2, 3, 4, 6].map(|column| row.text(column));
+            AuditRow { at: row.int(0), kind, system, event_id, body, proof: format!("{chain}#{}", row.int(5)) }
+        };
+        Ok(store.read(&sql, &self.args()).await?.iter().map(written).collect())
+    }
 }
