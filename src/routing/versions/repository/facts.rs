@@ -1059,3 +1059,191 @@ pub async fn move_alerts(tx: &mut Tx, moves: &[AlertMove<'_>]) -> Result<(), Err
     let rows = Arg::rows(moves.iter().map(|alert| (alert.object_id, alert.from, alert.to)));
     tx.execute(sql, &[rows]).await.map(drop)
 }
+
+/// The number of open alerts of one division that are delegated to one township.
+#[derive(Debug, Clone)]
+pub struct DelegatedAlerts {
+    pub division: String,
+    pub delegated_to: String,
+    pub count: i64,
+}
+
+/// Counts the open alerts that are delegated to a township.
+///
+/// # Errors
+/// The database failed.
+pub async fn open_delegated_alerts(store: &Store) -> Result<Vec<DelegatedAlerts>, Error> {
+    let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' GROUP BY division, handed";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| DelegatedAlerts { division: row.text(0), delegated_to: row.text(1), count: row.int(2) }).collect())
+}
+
+/// The record that raised an alert.
+pub struct AlertOrigin {
+    pub object_id: String,
+    /// JSON references to the other records that the alert rests on.
+    pub evidence: String,
+    pub dataset: String,
+    pub system: String,
+    pub event_id: String,
+    pub at: i64,
+}
+
+/// Loads the record that raised an alert.
+///
+/// # Errors
+/// The database failed.
+pub async fn alert_origin(store: &Store, id: &str) -> Result<Option<AlertOrigin>, Error> {
+    let sql = "SELECT object_id, evidence, dataset, system, event_id, at FROM alert WHERE id = $1";
+    let rows = store.read(sql, &[id.into()]).await?;
+    Ok(rows.first().map(|row| AlertOrigin {
+        object_id: row.text(0),
+        evidence: row.text(1),
+        dataset: row.text(2),
+        system: row.text(3),
+        event_id: row.text(4),
+        at: row.int(5),
+    }))
+}
+
+/// The divisions that may see an alert.
+pub struct AlertDivisions {
+    pub id: String,
+    pub division: String,
+    pub delegated_to: String,
+}
+
+/// Loads the divisions that may see an alert.
+///
+/// # Errors
+/// The database failed.
+pub async fn alert_divisions(store: &Store, id: &str) -> Result<Option<AlertDivisions>, Error> {
+    let sql = "SELECT id, division, handed FROM alert WHERE id = $1";
+    let rows = store.read(sql, &[id.into()]).await?;
+    Ok(rows.first().map(|row| AlertDivisions { id: row.text(0), division: row.text(1), delegated_to: row.text(2) }))
+}
+
+/// Counts the alerts raised since `since` in a division, by day since 1970 in China time. An empty `division` means all.
+///
+/// # Errors
+/// The database failed.
+pub async fn new_alerts_by_day(store: &Store, since: i64, division: &str) -> Result<BTreeMap<i64, i64>, Error> {
+    let sql = "SELECT (at + 28800000) / 86400000 AS day, COUNT(*) FROM alert WHERE at >= $1 \
+               AND ($2 = '' OR substr(division, 1, length($2)) = $2) GROUP BY (at + 28800000) / 86400000";
+    let rows = store.read(sql, &[since.into(), division.into()]).await?;
+    Ok(rows.iter().map(|row| (row.int(0), row.int(1))).collect())
+}
+
+/// A fact that an alert rests on.
+pub struct EvidenceFact {
+    pub object_id: String,
+    pub dataset: String,
+    pub system: String,
+    pub event_id: String,
+    /// The encrypted content.
+    pub body: String,
+    pub at: i64,
+    pub is_deleted: bool,
+    pub deleted_on: String,
+}
+
+/// Loads the facts of the objects, including deleted ones.
+///
+/// # Errors
+/// The database failed.
+pub async fn evidence_facts(store: &Store, object_ids: &[String]) -> Result<Vec<EvidenceFact>, Error> {
+    let ids: serde_json::Value = object_ids.iter().map(|id| serde_json::json!([id])).collect();
+    let sql = "SELECT object_id, dataset, system, event_id, body, at, deleted, deleted_on FROM fact \
+               WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[(&ids).into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| EvidenceFact {
+            object_id: row.text(0),
+            dataset: row.text(1),
+            system: row.text(2),
+            event_id: row.text(3),
+            body: row.text(4),
+            at: row.int(5),
+            is_deleted: row.int(6) != 0,
+            deleted_on: row.text(7),
+        })
+        .collect())
+}
+
+/// A record that is linked to a case.
+pub struct CaseFact {
+    pub event_id: String,
+    pub object_id: String,
+    pub system: String,
+    pub dataset: String,
+    pub subject: String,
+}
+
+/// Returns the oldest `limit` facts that are linked to a hashed case number.
+///
+/// # Errors
+/// The database failed.
+pub async fn facts_of_case(store: &Store, case: &str, limit: i64) -> Result<Vec<CaseFact>, Error> {
+    let sql = "SELECT f.event_id, f.object_id, f.system, f.dataset, f.subject FROM fact_link l JOIN fact f ON f.object_id = l.object_id \
+                   WHERE l.kind = 'case' AND l.value = $1 ORDER BY f.at, f.object_id LIMIT $2";
+    let rows = store.read(sql, &[case.into(), limit.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| CaseFact {
+            event_id: row.text(0),
+            object_id: row.text(1),
+            system: row.text(2),
+            dataset: row.text(3),
+            subject: row.text(4),
+        })
+        .collect())
+}
+
+/// A fact in a citizen's file.
+pub struct CitizenFact {
+    pub object_id: String,
+    pub dataset: String,
+    pub system: String,
+    pub event_id: String,
+    /// The encrypted content.
+    pub body: String,
+    pub at: i64,
+    pub division: String,
+}
+
+/// Loads up to `limit` current facts of the persons, taking the newest of each dataset in rotation. `person_keys` is a JSON
+/// array of one-element arrays.
+///
+/// # Errors
+/// The database failed.
+pub async fn newest_facts_of_persons(store: &Store, person_keys: &str, limit: i64) -> Result<Vec<CitizenFact>, Error> {
+    let sql = "SELECT object_id, dataset, system, event_id, body, at, division FROM (SELECT own.*, \
+               ROW_NUMBER() OVER (PARTITION BY dataset ORDER BY at DESC, object_id) AS nth FROM \
+               (SELECT DISTINCT f.object_id, f.dataset, f.system, f.event_id, f.body, f.at, f.division FROM fact_link l \
+               JOIN fact f ON f.object_id = l.object_id WHERE l.kind = 'person' AND l.gone = 0 AND f.deleted = 0 \
+               AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC, object_id LIMIT $2";
+    let rows = store.read(sql, &[person_keys.into(), limit.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| CitizenFact {
+            object_id: row.text(0),
+            dataset: row.text(1),
+            system: row.text(2),
+            event_id: row.text(3),
+            body: row.text(4),
+            at: row.int(5),
+            division: row.text(6),
+        })
+        .collect())
+}
+
+/// Returns the encrypted content of an object's fact, if it comes from this event.
+///
+/// # Errors
+/// The database failed.
+pub async fn fact_body_of_event(store: &Store, object_id: &str, event_id: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT body FROM fact WHERE object_id = $1 AND event_id = $2";
+    let rows = store.read(sql, &[object_id.into(), event_id.into()]).await?;
+    Ok(rows.first().map(|row| row.text(0)))
+}

@@ -484,3 +484,29 @@ pub async fn last_version(store: &Store, object_id: &str) -> Result<Option<LastV
     let rows = store.read("SELECT said, event_id FROM fence WHERE object_id = $1", &[object_id.into()]).await?;
     Ok(rows.first().map(|row| LastVersion { is_delete: row.str(0).starts_with("delete:"), event_id: row.text(1) }))
 }
+
+/// An object and the event of its latest version.
+pub struct ObjectEvent {
+    pub object_id: String,
+    pub event_id: String,
+}
+
+/// Returns the latest event of each of the objects that is known.
+///
+/// # Errors
+/// The database failed.
+pub async fn latest_events_of_objects(store: &Store, object_ids: &[&str]) -> Result<Vec<ObjectEvent>, Error> {
+    let ids: serde_json::Value = object_ids.iter().map(|id| serde_json::json!([id])).collect();
+    let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[(&ids).into()]).await?;
+    Ok(rows.iter().map(|row| ObjectEvent { object_id: row.text(0), event_id: row.text(1) }).collect())
+}
+
+/// Returns whether the event is the object's latest version.
+///
+/// # Errors
+/// The database failed.
+pub async fn is_latest_event_of_object(store: &Store, object_id: &str, event_id: &str) -> Result<bool, Error> {
+    let sql = "SELECT event_id FROM fence WHERE object_id = $1 AND event_id = $2";
+    Ok(!store.read(sql, &[object_id.into(), event_id.into()]).await?.is_empty())
+}
