@@ -3,7 +3,7 @@
 //! An adapter may give a whole county one key, so the queries by key read only the oldest or newest dead letter, for one key and
 //! state at a time in the order of the index `dead_key`. That plan is the cheapest whatever the table statistics say.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
@@ -907,4 +907,43 @@ pub async fn failed_deliveries_in_state(
     let state = state.as_str();
     let sql = format!("{SELECT_DEAD_LETTERS} AND state = '{state}' AND id > $2 ORDER BY id LIMIT $3");
     Ok(store.read(&sql, &[partner.into(), after.into(), limit.into()]).await?.iter().map(failed_delivery).collect())
+}
+
+/// Returns the encrypted bodies of the dead letters, by ID.
+///
+/// # Errors
+/// The database failed.
+pub async fn encrypted_bodies(store: &Store, ids: &[&str]) -> Result<BTreeMap<String, String>, Error> {
+    let sql = "SELECT id, body FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})";
+    let rows = store.read(sql, &[json_ids(ids.iter().copied()).into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
+}
+
+/// The content of a dead letter and the stage at which it failed.
+pub struct DeadLetterBody {
+    pub id: String,
+    pub stage: String,
+    pub subscription: String,
+    pub code: String,
+    /// The encrypted content.
+    pub body: String,
+}
+
+/// Loads the first `limit` dead letters of an event with their bodies.
+///
+/// # Errors
+/// The database failed.
+pub async fn bodies_of_event(store: &Store, event_id: &str, limit: i64) -> Result<Vec<DeadLetterBody>, Error> {
+    let sql = "SELECT id, stage, subscription, code, body FROM dead WHERE event_id = $1 ORDER BY place LIMIT $2";
+    let rows = store.read(sql, &[event_id.into(), limit.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| DeadLetterBody {
+            id: row.text(0),
+            stage: row.text(1),
+            subscription: row.text(2),
+            code: row.text(3),
+            body: row.text(4),
+        })
+        .collect())
 }
