@@ -1,5 +1,7 @@
 //! The state of each polled source: its positions (`position`), its last poll (`source_turn`) and its audits (`audit`).
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use db::{Arg, Error, Row, Store, Tx};
@@ -156,4 +158,45 @@ pub async fn systems_polled_after(store: &Store, time: i64) -> Result<Vec<String
     let sql = "SELECT system FROM source_turn WHERE at > $1";
     let rows = store.read(sql, &[time.into()]).await?;
     Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns the time at which each source's position last changed.
+///
+/// # Errors
+/// The database failed.
+pub async fn last_read_times(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
+    let sql = "SELECT system, CAST(MAX(updated_at) AS BIGINT) FROM position GROUP BY system";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// The time and result of a source's latest poll.
+pub struct LatestPoll {
+    pub system: String,
+    pub at: i64,
+    pub since: i64,
+    /// The error message, or empty if the poll succeeded.
+    pub reason: String,
+}
+
+/// Returns the latest poll of every source.
+///
+/// # Errors
+/// The database failed.
+pub async fn latest_polls(store: &Store) -> Result<Vec<LatestPoll>, Error> {
+    let sql = "SELECT system, at, since, reason FROM source_turn";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| LatestPoll { system: row.text(0), at: row.int(1), since: row.int(2), reason: row.text(3) })
+        .collect())
+}
+
+/// Returns whether the source's latest poll failed.
+///
+/// # Errors
+/// The database failed.
+pub async fn latest_poll_failed(store: &Store, system: &str) -> Result<bool, Error> {
+    let sql = "SELECT system FROM source_turn WHERE system = $1 AND reason <> ''";
+    Ok(!store.read(sql, &[system.into()]).await?.is_empty())
 }
