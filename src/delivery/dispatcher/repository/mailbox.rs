@@ -196,3 +196,27 @@ pub async fn list_unacknowledged(
     let rows = store.read(sql, &[partner.into(), after.into(), from.into(), to.into(), limit.into()]).await?;
     Ok(rows.iter().map(|row| UnacknowledgedEntry { cursor: row.int(0), delivery_id: row.text(1), at: row.int(2) }).collect())
 }
+
+/// The entries that a partner has yet to fetch from its mailbox.
+pub struct PickupBacklog {
+    pub partner: String,
+    pub waiting: i64,
+    /// The time at which the oldest waiting entry was stored, or 0.
+    pub since: i64,
+    /// The number of entries that the partner has acknowledged itself.
+    pub fetched: i64,
+}
+
+/// Returns the backlog of every mailbox.
+///
+/// # Errors
+/// The database failed.
+pub async fn pickup_backlogs(store: &Store) -> Result<Vec<PickupBacklog>, Error> {
+    let sql = "SELECT h.partner, h.cursor - h.acknowledged, COALESCE(m.at, 0), h.acknowledged - h.skipped FROM mailbox_head h \
+     LEFT JOIN mailbox m ON m.partner = h.partner AND m.cursor = h.acknowledged + 1";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| PickupBacklog { partner: row.text(0), waiting: row.int(1), since: row.int(2), fetched: row.int(3) })
+        .collect())
+}
