@@ -293,3 +293,30 @@ pub async fn remove_endpoint(tx: &mut Tx, partner: &str, id: &str) -> Result<boo
     let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id = $2 AND state <> 'removed'";
     Ok(tx.execute(sql, &[partner.into(), id.into()]).await? > 0)
 }
+
+/// The sum of a partner's files in one state.
+pub struct FileTotals {
+    pub partner: String,
+    pub deliveries: i64,
+    /// The time of the oldest file.
+    pub since: i64,
+    pub is_acknowledged: bool,
+}
+
+/// Sums the files that are not void, by partner and state.
+///
+/// # Errors
+/// The database failed.
+pub async fn file_totals(store: &Store) -> Result<Vec<FileTotals>, Error> {
+    let sql = "SELECT partner, CAST(SUM(deliveries) AS BIGINT), CAST(MIN(at) AS BIGINT), state FROM partner_file WHERE state <> 'VOID' GROUP BY partner, state";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| FileTotals {
+            partner: row.text(0),
+            deliveries: row.int(1),
+            since: row.int(2),
+            is_acknowledged: row.str(3) == "ACKED",
+        })
+        .collect())
+}
