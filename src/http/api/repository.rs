@@ -1,7 +1,7 @@
 //! SQL of the partner API. It owns the tables `api_nonce`, `api_answer`, `partner_batch` and `partner_key`, and reads
 //! delivery receipts together with their stored copies.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
@@ -391,6 +391,16 @@ pub(crate) async fn list_receipts(
 pub(crate) async fn find_receipt(store: &Store, partner: &str, id: &str) -> Result<Option<Receipt>, Error> {
     let sql = format!("{RECEIPTS} WHERE receipt.subscription = $1 AND receipt.delivery_id = $2");
     Ok(store.read(&sql, &[partner.into(), id.into()]).await?.last().map(Receipt::from_row))
+}
+
+/// Counts the keys that are valid at `now`, by partner.
+///
+/// # Errors
+/// The database failed.
+pub async fn valid_key_counts(store: &Store, now: i64) -> Result<BTreeMap<String, i64>, Error> {
+    let sql = "SELECT partner, COUNT(*) FROM partner_key WHERE valid_to = 0 OR valid_to > $1 GROUP BY partner";
+    let rows = store.read(sql, &[now.into()]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 #[cfg(test)]
