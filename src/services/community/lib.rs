@@ -39,6 +39,7 @@ mod unit_of_work;
 pub mod worker;
 
 pub use projection::{follows, store_events};
+pub use repository::requests::{MatterRecord, records_of_matter};
 
 #[cfg(test)]
 mod tests;

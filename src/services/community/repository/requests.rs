@@ -556,3 +556,20 @@ pub(crate) async fn restore_cases(store: &Store, cases: &[RestoredCase]) -> Resu
     let rows = Arg::rows(cases.iter().map(|one| (&one.case.object_id, &one.case.matter, &one.status, one.sequence, one.at)));
     store.write(RESTORE_CASES, &[rows]).await.map(drop)
 }
+
+/// A source record that belongs to a service request.
+pub struct MatterRecord {
+    pub event_id: String,
+    pub object_id: String,
+    pub system: String,
+}
+
+/// Returns the oldest `limit` records of a service request.
+///
+/// # Errors
+/// The database failed.
+pub async fn records_of_matter(store: &Store, matter: &str, limit: i64) -> Result<Vec<MatterRecord>, Error> {
+    let sql = "SELECT event_id, object_id, system FROM service_request WHERE matter = $1 ORDER BY first_at, object_id LIMIT $2";
+    let rows = store.read(sql, &[matter.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| MatterRecord { event_id: row.text(0), object_id: row.text(1), system: row.text(2) }).collect())
+}
