@@ -34,6 +34,7 @@ pub use intake::store_reports;
 pub use loading::{events, events_below, load, merge_target};
 pub use model::china::division::stem;
 pub use report::Report;
+pub use repository::{ReportLocation, UncheckedReports, report_locations, reported_event_ids, unchecked_report_counts};
 
 use errors::Code;
 

@@ -413,6 +413,59 @@ pub(super) async fn township_populations(store: &Store, townships: &BTreeSet<&St
     Ok(read.iter().map(|row| TownshipPopulation { township: row.text(0), units: row.int(1), people: row.int(2) }).collect())
 }
 
+/// Returns the event IDs of the final reports about a disaster, including merged ones, in the divisions under `stem`.
+///
+/// # Errors
+/// The database failed.
+pub async fn reported_event_ids(store: &Store, event_no: &str, stem: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT r.event_id FROM disaster_report r \
+               WHERE r.status = 'REPORTED' AND substr(r.division, 1, length($2)) = $2 AND r.event_no IN \
+               (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1)";
+    let rows = store.read(sql, &[event_no.into(), stem.into()]).await?;
+    Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// The number of reports about one disaster that wait for a check.
+pub struct UncheckedReports {
+    pub event_no: String,
+    pub hazard: String,
+    pub reports: i64,
+}
+
+/// Counts by disaster the reports in `status` since `since`, in the divisions under `stem`.
+///
+/// # Errors
+/// The database failed.
+pub async fn unchecked_report_counts(
+    store: &Store,
+    status: &str,
+    since: i64,
+    stem: &str,
+) -> Result<Vec<UncheckedReports>, Error> {
+    let sql = "SELECT event_no, MIN(hazard), COUNT(*) FROM disaster_report \
+               WHERE COALESCE(status IN ('ENTERED', 'COUNTY_CHECKED', 'PREF_CHECKED'), FALSE) AND status = $1 AND as_of >= $2 \
+               AND substr(division, 1, length($3)) = $3 GROUP BY event_no ORDER BY event_no";
+    let rows = store.read(sql, &[status.into(), since.into(), stem.into()]).await?;
+    Ok(rows.iter().map(|row| UncheckedReports { event_no: row.text(0), hazard: row.text(1), reports: row.int(2) }).collect())
+}
+
+/// The path and division of a report.
+pub struct ReportLocation {
+    /// The disaster number and the report key, joined by `/`.
+    pub path: String,
+    pub division: String,
+}
+
+/// Finds the reports that have this key.
+///
+/// # Errors
+/// The database failed.
+pub async fn report_locations(store: &Store, report_key: &str) -> Result<Vec<ReportLocation>, Error> {
+    let sql = "SELECT event_no || '/' || report_key, division FROM disaster_report WHERE report_key = $1";
+    let rows = store.read(sql, &[report_key.into()]).await?;
+    Ok(rows.iter().map(|row| ReportLocation { path: row.text(0), division: row.text(1) }).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
