@@ -28,6 +28,9 @@ mod versions;
 pub mod withdraw;
 pub mod worker;
 
+pub use repository::{
+    UnassignedDispute, assign_dispute_divisions, disputes_without_division, division_of_dispute, open_disputes_by_division,
+};
 pub use storage::{CHAIN, DisputeStore};
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Data access of disputes (`dispute`) and of the partners that must get each correction (`dispute_receiver`).
 
-use std::ops::Range;
+use std::{collections::BTreeMap, ops::Range};
 
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -462,6 +462,56 @@ pub(super) async fn any_open_occurrence(
         }
     }
     Ok(false)
+}
+
+/// A dispute whose division is not known yet.
+pub struct UnassignedDispute {
+    pub id: String,
+    pub event_id: String,
+}
+
+/// Returns the next `limit` disputes after the ID `after` that have no division yet.
+///
+/// # Errors
+/// The database failed.
+pub async fn disputes_without_division(store: &Store, after: &str, limit: i64) -> Result<Vec<UnassignedDispute>, Error> {
+    let sql = "SELECT id, event_id FROM dispute WHERE division = '?' AND id > $1 ORDER BY id LIMIT $2";
+    let rows = store.read(sql, &[after.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| UnassignedDispute { id: row.text(0), event_id: row.text(1) }).collect())
+}
+
+/// Sets the division of each dispute whose event is in `divisions`, which is keyed by event ID.
+///
+/// # Errors
+/// The database failed.
+pub async fn assign_dispute_divisions(
+    store: &Store,
+    items: &[UnassignedDispute],
+    divisions: &BTreeMap<String, String>,
+) -> Result<(), Error> {
+    let rows = items.iter().filter_map(|item| Some((item.id.as_str(), item.event_id.as_str(), divisions.get(&item.event_id)?)));
+    let sql = "UPDATE dispute SET division = value ->> 2 FROM {rows} WHERE dispute.id = value ->> 0";
+    store.write(sql, &[Arg::rows(rows)]).await.map(drop)
+}
+
+/// Counts the open disputes by division.
+///
+/// # Errors
+/// The database failed.
+pub async fn open_disputes_by_division(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
+    let sql = "SELECT division, COUNT(*) FROM dispute WHERE state IN ('opened', 'sent') GROUP BY division";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Returns a dispute's division, if the dispute exists.
+///
+/// # Errors
+/// The database failed.
+pub async fn division_of_dispute(store: &Store, id: &str) -> Result<Option<String>, Error> {
+    let sql = "SELECT division FROM dispute WHERE id = $1";
+    let rows = store.read(sql, &[id.into()]).await?;
+    Ok(rows.first().map(|row| row.text(0)))
 }
 
 #[cfg(test)]
