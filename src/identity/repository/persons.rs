@@ -630,3 +630,12 @@ pub async fn has_hmac_check(store: &Store) -> Result<bool, Error> {
     let sql = "SELECT name FROM identity_key_check WHERE name = 'hmac'";
     Ok(!store.read_if_exists("identity_key_check", sql, &[]).await?.is_empty())
 }
+
+/// Returns whether a person has this key.
+///
+/// # Errors
+/// The database failed.
+pub async fn is_person_key(store: &Store, key: &str) -> Result<bool, Error> {
+    let sql = "SELECT person_key FROM person WHERE person_key = $1";
+    Ok(!store.read(sql, &[key.into()]).await?.is_empty())
+}

@@ -1,5 +1,7 @@
 //! Review tasks, and the marks that two persons are different (cannot-link constraints).
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::{
@@ -622,3 +624,62 @@ pub(crate) async fn lift_cannot_links(tx: &mut Tx, one: &PersonKey, other: &Pers
 
 /// The `cannot_link` reason for two persons whose merge was undone.
 pub(crate) const UNDONE: &str = "undone";
+
+/// A review task whose division is not known yet.
+pub struct UnassignedReview {
+    pub id: String,
+    pub event_id: String,
+}
+
+/// Returns the next `limit` review tasks after the ID `after` that have no division yet.
+///
+/// # Errors
+/// The database failed.
+pub async fn reviews_without_division(store: &Store, after: &str, limit: i64) -> Result<Vec<UnassignedReview>, Error> {
+    let sql = "SELECT id, event_id FROM review_item WHERE division = '?' AND id > $1 ORDER BY id LIMIT $2";
+    let rows = store.read(sql, &[after.into(), limit.into()]).await?;
+    Ok(rows.iter().map(|row| UnassignedReview { id: row.text(0), event_id: row.text(1) }).collect())
+}
+
+/// Sets the division of each review task whose event is in `divisions`, which is keyed by event ID.
+/// The update also checks the event, because a reopened task may refer to another record by then.
+///
+/// # Errors
+/// The database failed.
+pub async fn assign_review_divisions(
+    store: &Store,
+    items: &[UnassignedReview],
+    divisions: &BTreeMap<String, String>,
+) -> Result<(), Error> {
+    let rows = items.iter().filter_map(|item| Some((item.id.as_str(), item.event_id.as_str(), divisions.get(&item.event_id)?)));
+    let sql =
+        "UPDATE review_item SET division = value ->> 2 FROM {rows} WHERE review_item.id = value ->> 0 AND event_id = value ->> 1";
+    store.write(sql, &[Arg::rows(rows)]).await.map(drop)
+}
+
+/// Counts the open review tasks by division.
+///
+/// # Errors
+/// The database failed.
+pub async fn open_reviews_by_division(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
+    let sql = "SELECT division, COUNT(*) FROM review_item WHERE state = 'open' GROUP BY division";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// The open review tasks that were opened on one day.
+pub struct ReviewsOfDay {
+    pub first_opened_at: i64,
+    pub count: i64,
+}
+
+/// Counts a division's open review tasks by the day, in China time, on which they were opened.
+///
+/// # Errors
+/// The database failed.
+pub async fn open_reviews_by_day(store: &Store, division: &str) -> Result<Vec<ReviewsOfDay>, Error> {
+    let sql = "SELECT MIN(opened_at), COUNT(*) FROM review_item WHERE state = 'open' AND substr(division, 1, length($1)) = $1 \
+               GROUP BY (opened_at + 28800000) / 86400000";
+    let rows = store.read(sql, &[division.into()]).await?;
+    Ok(rows.iter().map(|row| ReviewsOfDay { first_opened_at: row.int(0), count: row.int(1) }).collect())
+}
