@@ -15,6 +15,7 @@ mod repository;
 pub mod site;
 mod snapshot;
 mod status;
+pub use repository::clearing::{InstitutionDayTotals, day_totals_by_institution, open_differences_by_institution};
 
 use errors::Code;
 
