@@ -1,5 +1,7 @@
 //! Authorisations (`authorisation`), verification requests (`verification`) and their reports (`verification_report`).
 
+use std::{collections::BTreeMap, ops::Range};
+
 use super::{RequestState, json_keys};
 use db::{Arg, Error, Row, Store, Tx};
 use model::clock;
@@ -397,6 +399,219 @@ pub async fn list_of_partner(store: &Store, page: &PartnerRequestPage<'_>) -> Re
     Ok(store.read(sql, &args).await?.iter().map(request).collect())
 }
 
+const PENDING_STATES: &str = "('CREATED', 'SENT', 'ACKED')";
+/// SQL condition that selects each provider's latest round of queries. After an appeal only that round counts, as in the
+/// request status.
+const NEWEST: &str =
+    "q.turn = (SELECT MAX(n.turn) FROM verification_query n WHERE n.request_no = q.request_no AND n.provider = q.provider)";
+
+/// Counts the providers that still owe an answer, overdue or not, to any open request of a division.
+///
+/// # Errors
+/// The database failed.
+pub async fn count_pending_providers(store: &Store, division: &str) -> Result<i64, Error> {
+    let sql = format!(
+        "SELECT COUNT(*) FROM (SELECT DISTINCT q.provider FROM verification v JOIN verification_query q ON q.request_no = v.request_no \
+         WHERE v.state = 'OPEN' AND q.state IN {PENDING_STATES} AND ($1 = '' OR substr(v.division, 1, length($1)) = $1)) AS silent"
+    );
+    Ok(store.read(&sql, &[division.into()]).await?.first().map_or(0, |row| row.int(0)))
+}
+
+/// The progress of a query in a provider's latest round.
+pub struct QueryProgress {
+    pub provider: String,
+    pub state: String,
+    pub due_at: i64,
+    pub fault: String,
+    pub attempts: i64,
+    /// Whether the query is unanswered and still in the mailbox of the provider.
+    pub is_unfetched: bool,
+}
+
+/// Loads each provider's latest round of queries for a request.
+///
+/// # Errors
+/// The database failed.
+pub async fn query_progress(store: &Store, request_no: &str) -> Result<Vec<QueryProgress>, Error> {
+    let sql = format!(
+        "SELECT provider, state, due_at, fault, attempts, CAST(CASE WHEN q.state NOT IN ('ANSWERED', 'CANCELLED') \
+         AND EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = q.delivery_id AND m.size > 0) THEN 1 ELSE 0 END AS BIGINT) \
+         FROM verification_query q WHERE request_no = $1 AND {NEWEST}"
+    );
+    let rows = store.read(&sql, &[request_no.into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| QueryProgress {
+            provider: row.text(0),
+            state: row.text(1),
+            due_at: row.int(2),
+            fault: row.text(3),
+            attempts: row.int(4),
+            is_unfetched: row.int(5) != 0,
+        })
+        .collect())
+}
+
+/// A request with the counts of its latest queries.
+pub struct ListedRequest {
+    pub request_no: String,
+    /// The encrypted member list.
+    pub members: String,
+    pub division: String,
+    pub state: String,
+    pub at: i64,
+    pub queries: i64,
+    pub answered: i64,
+    pub overdue: i64,
+}
+
+/// Loads a `range` of a division's requests. A query that the hub never sent is not overdue.
+///
+/// # Errors
+/// The database failed.
+pub async fn list_with_query_counts(
+    store: &Store,
+    division: &str,
+    range: Range<usize>,
+    now: i64,
+) -> Result<Vec<ListedRequest>, Error> {
+    let sql = list_sql(division, &range);
+    let rows = store.read(&sql, &[division.into(), now.into(), crate::NOT_SENT.to_string().into()]).await?;
+    Ok(rows
+        .iter()
+        .map(|row| ListedRequest {
+            request_no: row.text(0),
+            members: row.text(1),
+            division: row.text(2),
+            state: row.text(3),
+            at: row.int(4),
+            queries: row.int(5),
+            answered: row.int(6),
+            overdue: row.int(7),
+        })
+        .collect())
+}
+
+/// Builds the SQL for [`list_with_query_counts`]. Its expressions must match the indexes
+/// `verification_list` and `verification_county`.
+fn list_sql(division: &str, range: &Range<usize>) -> String {
+    // Open requests first, oldest first. Then the others, newest first.
+    let order = "ORDER BY v.state <> 'OPEN', CASE WHEN v.state = 'OPEN' THEN v.at ELSE -v.at END, v.request_no";
+    let county = if division.len() < "220101".len() { "" } else { "substr(division, 1, 6) = substr($1, 1, 6) AND" };
+    format!(
+        "SELECT v.request_no, v.members, v.division, v.state, v.at, COUNT(q.query_no), \
+         CAST(SUM(CASE WHEN q.state = 'ANSWERED' THEN 1 ELSE 0 END) AS BIGINT), \
+         CAST(SUM(CASE WHEN q.state = 'EXPIRED' AND q.fault <> $3 \
+         OR q.state IN {PENDING_STATES} AND q.attempts > 0 AND q.due_at < $2 THEN 1 ELSE 0 END) AS BIGINT) \
+         FROM (SELECT request_no, members, division, state, at FROM verification v \
+         WHERE {county} COALESCE(substr(division, 1, length($1)) = $1, FALSE) {order} LIMIT {} OFFSET {}) v \
+         LEFT JOIN verification_query q ON q.request_no = v.request_no AND {NEWEST} \
+         GROUP BY v.request_no, v.members, v.division, v.state, v.at {order}",
+        range.len(),
+        range.start
+    )
+}
+
+/// Counts a division's requests, up to `limit`.
+///
+/// # Errors
+/// The database failed.
+pub async fn count_in_division(store: &Store, division: &str, limit: usize) -> Result<usize, Error> {
+    let sql = "SELECT COUNT(*) FROM (SELECT 1 FROM verification WHERE substr(division, 1, 6) BETWEEN substr($1, 1, 6) AND substr($2, 1, 6) \
+               AND COALESCE(division BETWEEN $1 AND $2, FALSE) LIMIT $3) AS counted";
+    let [first, last] = model::china::division::range(division);
+    let rows = store.read(sql, &[first.into(), last.into(), i64::try_from(limit).unwrap_or(i64::MAX).into()]).await?;
+    Ok(rows.first().map_or(0, |row| usize::try_from(row.int(0)).unwrap_or_default()))
+}
+
+/// Counts the open requests by division.
+///
+/// # Errors
+/// The database failed.
+pub async fn open_requests_by_division(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
+    let sql = "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division";
+    let rows = store.read(sql, &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// The summary of a request.
+pub struct RequestOverview {
+    pub division: String,
+    /// The encrypted member list.
+    pub members: String,
+    pub at: i64,
+    pub as_of: String,
+    pub state: String,
+}
+
+/// Loads the summary of a request.
+///
+/// # Errors
+/// The database failed.
+pub async fn request_overview(store: &Store, request_no: &str) -> Result<Option<RequestOverview>, Error> {
+    let sql = "SELECT division, members, at, as_of, state FROM verification WHERE request_no = $1";
+    let rows = store.read(sql, &[request_no.into()]).await?;
+    Ok(rows.first().map(|row| RequestOverview {
+        division: row.text(0),
+        members: row.text(1),
+        at: row.int(2),
+        as_of: row.text(3),
+        state: row.text(4),
+    }))
+}
+
+/// A request and its division.
+pub struct RequestDivision {
+    pub request_no: String,
+    pub division: String,
+}
+
+/// Finds requests by their own number, a query number or a report number. `report_request` is the request that `number`
+/// belongs to if it is a report number.
+///
+/// # Errors
+/// The database failed.
+pub async fn find_by_any_number(store: &Store, number: &str, report_request: &str) -> Result<Vec<RequestDivision>, Error> {
+    let sql = "SELECT request_no, division FROM verification WHERE request_no IN (SELECT CAST($1 AS TEXT) \
+     UNION SELECT request_no FROM verification_query WHERE query_no = $1 \
+     UNION SELECT request_no FROM verification_report WHERE request_no = $2 AND report_no = $1)";
+    let rows = store.read(sql, &[number.into(), report_request.into()]).await?;
+    Ok(rows.iter().map(|row| RequestDivision { request_no: row.text(0), division: row.text(1) }).collect())
+}
+
+/// The number of a provider's queries in one state.
+pub struct ProviderQueryCount {
+    pub provider: String,
+    pub state: String,
+    pub count: i64,
+}
+
+/// Counts the queries sent from `from` until before `to`, by provider and state.
+///
+/// # Errors
+/// The database failed.
+pub async fn query_counts_by_provider(store: &Store, from: i64, to: i64) -> Result<Vec<ProviderQueryCount>, Error> {
+    let sql =
+        "SELECT provider, state, COUNT(*) FROM verification_query WHERE sent_at >= $1 AND sent_at < $2 GROUP BY provider, state";
+    let rows = store.read(sql, &[from.into(), to.into()]).await?;
+    Ok(rows.iter().map(|row| ProviderQueryCount { provider: row.text(0), state: row.text(1), count: row.int(2) }).collect())
+}
+
+#[cfg(test)]
+mod list_tests {
+    use super::*;
+
+    /// A page view must not sort the requests of all years.
+    #[tokio::test]
+    async fn list_page_is_read_in_index_order() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Store::scratch(dir.path()).await.unwrap();
+        for (division, index) in [("", "verification_list"), ("220102", "verification_county (<expr>=?)")] {
+            let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", list_sql(division, &(0..50))), &[]).await.unwrap();
+            assert!(plan.iter().any(|step| step.str(3).ends_with(index)), "{index}");
+        }
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::*;
