@@ -120,9 +120,8 @@ pub(super) async fn run_name_indexing(console: Weak<Console>) {
 /// Returns whether the audit log has a recent access by this user to this person. This avoids duplicate entries, since every
 /// sort and export reloads the page.
 pub(super) async fn has_recent_access(store: &Store, name: &str, key: &str) -> Result<bool, db::Error> {
-    let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'seen' AND at > $2";
-    let rows = store.read(sql, &[key.into(), (clock::millis() - ACCESS_DEDUP_MILLIS).into()]).await?;
-    Ok(rows.iter().any(|row| serde_json::from_str::<Value>(row.str(0)).is_ok_and(|body| body["by"] == name)))
+    let bodies = ledger::repository::chains::access_bodies_since(store, key, clock::millis() - ACCESS_DEDUP_MILLIS).await?;
+    Ok(bodies.iter().any(|body| serde_json::from_str::<Value>(body).is_ok_and(|body| body["by"] == name)))
 }
 
 /// Returns the division of each event ID, as the router recorded it in the ledger.

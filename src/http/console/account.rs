@@ -2,7 +2,6 @@
 
 mod login;
 
-use serde::Serialize;
 use serde_json::json;
 
 use auth::{
@@ -10,29 +9,23 @@ use auth::{
     role::{BAD_ACCOUNT, Role, check_name},
 };
 
+pub use super::repository::accounts::Account;
+pub(super) use super::repository::accounts::any_active;
 pub(super) use login::{change_password, login, start_session};
 
-use super::{WRONG_ACCOUNT, access::CHAIN, login_log, password, totp};
-use db::{Arg, Row, Store, Tx};
+use super::{
+    WRONG_ACCOUNT,
+    access::CHAIN,
+    login_log, password,
+    repository::accounts::{self, AccountChange, Grant},
+    totp,
+};
+use db::{Store, Tx};
 use errors::Fault;
 use ledger::{Entry, Kind, chain};
 use model::{china::division, clock};
 use settings::keys::Keys;
 use telemetry::log::redact_numbers;
-
-/// A console account, without its secrets.
-#[derive(Debug, Clone, Serialize)]
-pub struct Account {
-    pub name: String,
-    pub role: Role,
-    /// Prefix of the division codes that the account may see. Empty means the whole province.
-    pub division: String,
-    pub state: String,
-    pub created_at: i64,
-    pub locked_until: i64,
-    /// The login method: `hub` (local password) or `provider` (OIDC).
-    pub login: &'static str,
-}
 
 /// The parameters of a new account.
 pub struct NewAccount<'a> {
@@ -40,20 +33,6 @@ pub struct NewAccount<'a> {
     pub role: Role,
     pub division: &'a str,
     pub password: &'a str,
-}
-
-const COLUMNS: &str = "name, role, division, state, created_at, locked_until, origin";
-
-fn account(row: &Row) -> Account {
-    Account {
-        name: row.text(0),
-        role: Role::parse(&row.text(1)),
-        division: row.text(2),
-        state: row.text(3),
-        created_at: row.int(4),
-        locked_until: row.int(5),
-        login: if row.text(6).is_empty() { "hub" } else { "provider" },
-    }
 }
 
 /// Creates an account and returns its TOTP secret in base32. The secret cannot be retrieved later.
@@ -64,17 +43,8 @@ pub async fn add(store: &Store, keys: &Keys, new: &NewAccount<'_>, by: &str) -> 
     check_name(new.name)?;
     let division = division_prefix(new.division)?;
     let (stored, secret) = (hash_password(new.password)? + password::INITIAL_PASSWORD_SUFFIX, totp::secret());
-    let sql = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at) \
-               VALUES ($1, $2, $3, $4, $5, 0, 'active', 0, 0, $6) ON CONFLICT (name) DO NOTHING";
-    let args = [
-        new.name.into(),
-        new.role.as_str().into(),
-        division.into(),
-        stored.into(),
-        keys.seal(&secret).into(),
-        clock::millis().into(),
-    ];
-    match change_with_audit(store, keys, ("add", by), sql, &args).await.map_err(|error| error.fault())? {
+    let change = AccountChange::Add { role: new.role, division, password: stored, totp: keys.seal(&secret), at: clock::millis() };
+    match change_with_audit(store, keys, new.name, change, by).await.map_err(|error| error.fault())? {
         0 => Err(Fault::new(WRONG_ACCOUNT, "an account with this name already exists")
             .hint("`civilhub console user reset` sets a new password, and `assign` a new role or division")),
         _ => Ok(totp::base32(&secret)),
@@ -88,9 +58,8 @@ pub async fn add(store: &Store, keys: &Keys, new: &NewAccount<'_>, by: &str) -> 
 /// The account does not exist, the password is invalid, or the database failed.
 pub async fn reset(store: &Store, keys: &Keys, name: &str, password: &str, by: &str) -> Result<String, Fault> {
     let (stored, secret) = (hash_password(password)? + password::INITIAL_PASSWORD_SUFFIX, totp::secret());
-    let sql = "UPDATE console_user SET password = $2, totp = $3, totp_step = 0, state = 'active', failures = 0, locked_until = 0 \
-               WHERE name = $1 AND origin = ''";
-    changed(change_with_audit(store, keys, ("reset", by), sql, &[name.into(), stored.into(), keys.seal(&secret).into()]).await)?;
+    let change = AccountChange::Reset { password: stored, totp: keys.seal(&secret) };
+    changed(change_with_audit(store, keys, name, change, by).await)?;
     Ok(totp::base32(&secret))
 }
 
@@ -104,8 +73,7 @@ pub fn authenticator(name: &str, secret: &str) -> String {
 /// # Errors
 /// The account does not exist, or the database failed.
 pub async fn disable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<(), Fault> {
-    let sql = "UPDATE console_user SET state = 'disabled' WHERE name = $1";
-    changed(change_with_audit(store, keys, ("disable", by), sql, &[name.into()]).await)
+    changed(change_with_audit(store, keys, name, AccountChange::Disable, by).await)
 }
 
 /// Enables and unlocks an account. Its credentials stay the same.
@@ -113,8 +81,7 @@ pub async fn disable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result
 /// # Errors
 /// The account does not exist, or the database failed.
 pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<(), Fault> {
-    let sql = "UPDATE console_user SET state = 'active', failures = 0, locked_until = 0 WHERE name = $1";
-    changed(change_with_audit(store, keys, ("enable", by), sql, &[name.into()]).await)
+    changed(change_with_audit(store, keys, name, AccountChange::Enable, by).await)
 }
 
 /// Changes the role and division of a local account, for example after a transfer, and ends its sessions. The name stays, so
@@ -123,10 +90,8 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
 /// # Errors
 /// The local account or the division does not exist, or the database failed.
 pub async fn assign(store: &Store, keys: &Keys, name: &str, (role, division): (Role, &str), by: &str) -> Result<(), Fault> {
-    let sql = "UPDATE console_user SET role = $2, division = $3 WHERE name = $1 AND origin = ''";
     let division = division_prefix(division)?;
-    let args = [name.into(), role.as_str().into(), division.into()];
-    changed(change_with_audit(store, keys, ("assign", by), sql, &args).await)
+    changed(change_with_audit(store, keys, name, AccountChange::Assign { role, division }, by).await)
 }
 
 /// Binds an OIDC account to the identity `(issuer, subject)` and ends its sessions. A disabled account stays disabled. This
@@ -140,10 +105,8 @@ pub async fn bind(store: &Store, keys: &Keys, name: &str, (issuer, subject): (&s
         return Err(Fault::new(BAD_ACCOUNT, "`oidc.issuer` or the subject is empty")
             .hint("run the command with the settings of the hub, and give the `sub` of the person's tokens"));
     }
-    let sql = "UPDATE console_user SET origin = $2 WHERE name = $1 AND origin <> '' \
-               AND NOT EXISTS (SELECT 1 FROM console_user o WHERE o.origin = $2 AND o.name <> $1)";
-    let args = [name.into(), oidc::origin(issuer, subject).into()];
-    match change_with_audit(store, keys, ("bind", by), sql, &args).await.map_err(|error| error.fault())? {
+    let change = AccountChange::Bind { origin: oidc::origin(issuer, subject) };
+    match change_with_audit(store, keys, name, change, by).await.map_err(|error| error.fault())? {
         0 => Err(Fault::new(WRONG_ACCOUNT, "there is no such OIDC account, or the subject already has another account").hint(
             "`civilhub console user list` shows the accounts. An account releases its subject when it is bound to another",
         )),
@@ -151,35 +114,42 @@ pub async fn bind(store: &Store, keys: &Keys, name: &str, (issuer, subject): (&s
     }
 }
 
-/// Runs an account change in one transaction with its audit log entry, and ends the account's sessions if `action` requires it.
+/// Runs an account change in one transaction with its audit log entry, and ends the account's sessions if the change requires it.
 /// Returns the number of changed accounts (0 or 1).
 async fn change_with_audit(
     store: &Store,
     keys: &Keys,
-    (action, by): (&str, &str),
-    sql: &str,
-    args: &[Arg],
+    name: &str,
+    change: AccountChange<'_>,
+    by: &str,
 ) -> Result<u64, db::Error> {
+    let (action, ends_sessions) = match change {
+        AccountChange::Add { .. } => ("add", false),
+        AccountChange::Reset { .. } => ("reset", true),
+        AccountChange::Disable => ("disable", true),
+        AccountChange::Enable => ("enable", false),
+        AccountChange::Assign { .. } => ("assign", true),
+        AccountChange::Bind { .. } => ("bind", true),
+    };
     let mut tx = store.begin().await?;
-    let rows = tx.read(&format!("{sql} RETURNING name, role, division"), args).await?;
-    let Some(row) = rows.first() else { return Ok(0) };
-    if matches!(action, "reset" | "disable" | "assign" | "bind") {
-        tx.execute("DELETE FROM console_session WHERE name = $1", &[row.str(0).into()]).await?;
+    let Some(grant) = accounts::apply(&mut tx, name, change).await? else { return Ok(0) };
+    if ends_sessions {
+        accounts::delete_sessions(&mut tx, &grant.name).await?;
     }
-    audit_change(keys, &mut tx, (action, by), row).await?;
+    audit_change(keys, &mut tx, action, by, &grant).await?;
     tx.commit().await.map(|()| 1)
 }
 
-/// Writes an account change to the audit log. The first columns of `row` are name, role and division.
-pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, (action, by): (&str, &str), row: &Row) -> Result<(), db::Error> {
-    let name = redact_numbers(row.str(0));
+/// Writes an account change to the audit log.
+pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, action: &str, by: &str, grant: &Grant) -> Result<(), db::Error> {
+    let name = redact_numbers(&grant.name);
     let entry = Entry {
         kind: Kind::Decided,
         event_id: format!("account {name}"),
         system: login_log::SYSTEM.to_owned(),
         bookdate: clock::iso_date(clock::today()),
         dataset: "account".to_owned(),
-        body: json!({ "decision": format!("account-{action}"), "account": name, "role": row.str(1), "division": row.str(2), "by": by }),
+        body: json!({ "decision": format!("account-{action}"), "account": name, "role": grant.role, "division": grant.division, "by": by }),
     };
     chain::append_shared(&keys.ledger, tx, CHAIN, &[entry]).await
 }
@@ -189,13 +159,7 @@ pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, (action, by): (&str, 
 /// # Errors
 /// The database failed.
 pub async fn list(store: &Store) -> Result<Vec<Account>, Fault> {
-    let sql = format!("SELECT {COLUMNS} FROM console_user ORDER BY name");
-    Ok(store.read(&sql, &[]).await.map_err(|error| error.fault())?.iter().map(account).collect())
-}
-
-/// Returns whether any active account exists.
-pub(super) async fn any_active(store: &Store) -> Result<bool, db::Error> {
-    Ok(!store.read("SELECT name FROM console_user WHERE state = 'active' LIMIT 1", &[]).await?.is_empty())
+    accounts::list(store).await.map_err(|error| error.fault())
 }
 
 fn changed(rows: Result<u64, db::Error>) -> Result<(), Fault> {
@@ -259,7 +223,7 @@ mod tests {
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         let new = NewAccount { name: "wang.fang", role: Role::Reviewer, division: "220104", password: "a password of twelve" };
         add(&store, &keys, &new, "root").await.unwrap();
-        super::super::session::begin(&store, "wang.fang", ("", String::new())).await.unwrap();
+        super::super::session::begin(&store, "wang.fang", "", String::new()).await.unwrap();
         for (name, division, is_done) in
             [("wang.fang", "220105", true), ("wang.fang", "999999", false), ("nobody", "220105", false)]
         {

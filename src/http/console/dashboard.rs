@@ -9,13 +9,18 @@ use std::{
 use super::{
     Console,
     pickup_status::{self, PickupStatus},
+    repository::approvals,
     session::{PendingCounts, Viewer},
 };
+use adapter::repository::polling::{self, LatestPoll};
 use db::Store;
 use model::clock;
 use runtime::monitor::throughput::{self, CounterSample, QueueStats, ThroughputReport};
 use supervision::list::{AlertFilter, AlertTotals};
-use versions::facts::alert;
+use versions::{
+    facts::alert,
+    repository::facts::{DelegatedAlerts, open_delegated_alerts},
+};
 
 /// Refresh interval while the console is in use. `IDLE_EVERY` is the additional wait while it is not.
 const REFRESH_EVERY: Duration = Duration::from_secs(2);
@@ -75,7 +80,7 @@ pub(super) struct OpenWorkCounts {
     pub verifications: BTreeMap<String, i64>,
     pub disputes: BTreeMap<String, i64>,
     /// Delegated alerts as (the alert's division, the assigned township, count).
-    delegated: Vec<(String, String, i64)>,
+    delegated: Vec<DelegatedAlerts>,
     /// Province-wide dead letters, grouped by kind.
     failures: Vec<dead_letters::Group>,
 }
@@ -99,8 +104,8 @@ impl OpenWorkCounts {
         let delegated = self
             .delegated
             .iter()
-            .filter(|(division, to, _)| is_township && to.starts_with(digits) && !division.starts_with(digits));
-        sum_in_division(&self.alerts, digits) + delegated.map(|(.., count)| count).sum::<i64>()
+            .filter(|alerts| is_township && alerts.delegated_to.starts_with(digits) && !alerts.division.starts_with(digits));
+        sum_in_division(&self.alerts, digits) + delegated.map(|alerts| alerts.count).sum::<i64>()
     }
 
     async fn failures(&self, store: &Store, division: &str) -> Result<Vec<dead_letters::Group>, db::Error> {
@@ -146,10 +151,10 @@ impl Console {
             at: clock::millis(),
             throughput: report,
             polls: load_poll_statuses(store, &self.hub.config.hub.systems).await?,
-            last_read_at: by_name(store, "SELECT system, CAST(MAX(updated_at) AS BIGINT) FROM position GROUP BY system").await?,
+            last_read_at: polling::last_read_times(store).await?,
             open: if throughput::is_fresh(clock::millis(), open.at, open.took) { open } else { count_open_work(store).await? },
             pickups: pickup_status::all(store).await?,
-            requests: count(store, "SELECT COUNT(*) FROM console_request WHERE state = 'open'").await?,
+            requests: approvals::count_open(store).await?,
         });
         let mut cache = self.dashboard.lock().unwrap_or_else(PoisonError::into_inner);
         (cache.last, cache.snapshot) = (Some(now), Some(Arc::clone(&snapshot)));
@@ -193,33 +198,20 @@ impl Console {
 async fn count_open_work(store: &Store) -> Result<OpenWorkCounts, db::Error> {
     let at = clock::millis();
     let (sums, alerts) = (AlertFilter::default().sums(store).await?, alert::by_division(store).await?);
-    let reviews = by_name(store, "SELECT division, COUNT(*) FROM review_item WHERE state = 'open' GROUP BY division").await?;
-    let disputes =
-        by_name(store, "SELECT division, COUNT(*) FROM dispute WHERE state IN ('opened', 'sent') GROUP BY division").await?;
-    let verifications =
-        by_name(store, "SELECT division, COUNT(*) FROM verification WHERE state = 'OPEN' GROUP BY division").await?;
-    let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' GROUP BY division, handed";
-    let delegated = store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.text(1), row.int(2))).collect();
+    let reviews = identity::repository::reviews::open_reviews_by_division(store).await?;
+    let disputes = disputes::open_disputes_by_division(store).await?;
+    let verifications = verification::repository::requests::open_requests_by_division(store).await?;
+    let delegated = open_delegated_alerts(store).await?;
     let failures = dead_letters::groups(store, "", MAX_GROUPS).await?;
     Ok(OpenWorkCounts { at, took: clock::millis() - at, sums, alerts, reviews, verifications, disputes, delegated, failures })
 }
 
 async fn load_poll_statuses(store: &Store, named: &[String]) -> Result<BTreeMap<String, PollStatus>, db::Error> {
-    let rows = store.read("SELECT system, at, since, reason FROM source_turn", &[]).await?;
-    let status = |row: &db::Row| {
-        let system = row.text(0);
+    let status = |LatestPoll { system, at, since, reason }| {
         let is_named = named.contains(&system);
-        (system, PollStatus { at: row.int(1), since: row.int(2), reason: row.text(3), is_named })
+        (system, PollStatus { at, since, reason, is_named })
     };
-    Ok(rows.iter().map(status).collect())
-}
-
-async fn by_name(store: &Store, sql: &str) -> Result<BTreeMap<String, i64>, db::Error> {
-    Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
-}
-
-async fn count(store: &Store, sql: &str) -> Result<i64, db::Error> {
-    Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
+    Ok(polling::latest_polls(store).await?.into_iter().map(status).collect())
 }
 
 /// Refreshes the dashboard snapshot in a loop until the console is dropped.

@@ -4,6 +4,7 @@ use axum::{
     http::{HeaderValue, header},
     response::{IntoResponse, Response},
 };
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rust_xlsxwriter::{Format, FormatAlign, FormatBorder, Workbook, Worksheet, XlsxError};
 
 use super::parts::{Cell, Page, Part, Table};
@@ -42,10 +43,13 @@ pub(super) fn page(page: &Page) -> Response {
     download_response(&page.title, "xlsx", XLSX, page_workbook(page))
 }
 
+/// The characters that are percent-encoded in the file name of a download.
+const FILE_NAME_ESCAPES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
+
 fn download_response(name: &str, extension: &str, mime: &'static str, bytes: Result<Vec<u8>, XlsxError>) -> Response {
     let Ok(bytes) = bytes else { return server::cancel_safe::internal_error_response() };
-    let name: String = url::form_urlencoded::byte_serialize(name.as_bytes()).collect();
-    let name = format!("attachment; filename=\"table.{extension}\"; filename*=UTF-8''{}.{extension}", name.replace('+', "%20"));
+    let name = utf8_percent_encode(name, FILE_NAME_ESCAPES);
+    let name = format!("attachment; filename=\"table.{extension}\"; filename*=UTF-8''{name}.{extension}");
     let name = HeaderValue::from_str(&name).unwrap_or_else(|_| HeaderValue::from_static("attachment"));
     ([(header::CONTENT_TYPE, HeaderValue::from_static(mime)), (header::CONTENT_DISPOSITION, name)], bytes).into_response()
 }

@@ -24,6 +24,7 @@ mod parts;
 mod password;
 mod pickup_status;
 mod provisioning;
+mod repository;
 mod search;
 mod session;
 mod tables;

@@ -46,8 +46,7 @@ pub(super) async fn record_rejection(store: &Store, keys: &Keys, name: &str, out
 
 async fn record_rejection_on(store: &Store, keys: &Keys, day: String, (name, outcome): (&str, &str)) -> Result<(), db::Error> {
     let id = format!("refused {day} {name}");
-    let rows = store.read("SELECT COUNT(*) FROM ledger WHERE event_id = $1", &[id.as_str().into()]).await?;
-    let count = rows.first().map_or(0, |row| row.int(0));
+    let count = ledger::repository::chains::count_entries_of_event(store, &id).await?;
     if count >= MAX_REJECTIONS_PER_DAY {
         return Ok(());
     }

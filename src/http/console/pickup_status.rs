@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
-
+pub(super) use super::repository::joins::unfetched;
 use super::{i18n::Lang, parts::thousands, view::format_duration};
 use db::{Error, Store};
 use model::clock;
@@ -18,15 +17,6 @@ pub(super) struct PickupStatus {
     /// Whether the receiver has ever fetched anything.
     pub has_fetched: bool,
 }
-
-const MAILBOXES_SQL: &str = "SELECT h.partner, h.cursor - h.acknowledged, COALESCE(m.at, 0), h.acknowledged - h.skipped FROM mailbox_head h \
-     LEFT JOIN mailbox m ON m.partner = h.partner AND m.cursor = h.acknowledged + 1";
-const FOLDERS: &str = "SELECT partner, CAST(SUM(deliveries) AS BIGINT), CAST(MIN(at) AS BIGINT), state FROM partner_file WHERE state <> 'VOID' GROUP BY partner, state";
-/// SQL that selects which of the given deliveries are still unfetched, with the time each was stored.
-const UNFETCHED_SQL: &str = "SELECT delivery_id, at FROM mailbox \
-     WHERE COALESCE(size > 0, FALSE) AND delivery_id IN (SELECT value ->> 0 FROM {rows}) \
-     UNION ALL SELECT i.delivery_id, f.at FROM partner_file_item i JOIN partner_file f ON f.name = i.name \
-     WHERE COALESCE(f.state <> 'ACKED', FALSE) AND i.delivery_id IN (SELECT value ->> 0 FROM {rows})";
 
 impl PickupStatus {
     /// Describes the status for display: all fetched, how many are waiting and for how long, or never fetched.
@@ -46,29 +36,22 @@ impl PickupStatus {
 /// Loads the pickup status of every mailbox and folder receiver, by partner slug.
 pub(super) async fn all(store: &Store) -> Result<BTreeMap<String, PickupStatus>, Error> {
     let mut all: BTreeMap<String, PickupStatus> = BTreeMap::new();
-    for row in store.read(MAILBOXES_SQL, &[]).await? {
-        all.insert(row.text(0), PickupStatus { waiting: row.int(1), since: row.int(2), has_fetched: row.int(3) > 0 });
+    for mailbox in dispatcher::repository::mailbox::pickup_backlogs(store).await? {
+        all.insert(
+            mailbox.partner,
+            PickupStatus { waiting: mailbox.waiting, since: mailbox.since, has_fetched: mailbox.fetched > 0 },
+        );
     }
-    for row in store.read(FOLDERS, &[]).await? {
-        let status = all.entry(row.text(0)).or_default();
-        if row.text(3) == "ACKED" {
+    for files in targets::repository::file_totals(store).await? {
+        let status = all.entry(files.partner).or_default();
+        if files.is_acknowledged {
             status.has_fetched = true;
             continue;
         }
-        status.since = if status.waiting == 0 { row.int(2) } else { status.since.min(row.int(2)) };
-        status.waiting += row.int(1);
+        status.since = if status.waiting == 0 { files.since } else { status.since.min(files.since) };
+        status.waiting += files.deliveries;
     }
     Ok(all)
-}
-
-/// Returns the deliveries among `ids` that have not been fetched, with the time each was stored.
-pub(super) async fn unfetched<'a>(store: &Store, ids: impl Iterator<Item = &'a str>) -> Result<BTreeMap<String, i64>, Error> {
-    let ids: Vec<Value> = ids.map(|id| json!([id])).collect();
-    if ids.is_empty() {
-        return Ok(BTreeMap::new());
-    }
-    let rows = store.read(UNFETCHED_SQL, &[Value::Array(ids).to_string().into()]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 #[cfg(test)]

@@ -1,8 +1,14 @@
 //! Provisions accounts for OIDC users. The provider supplies the identity, and the role and division at every login.
 
-use super::{LOGIN, WRONG_ACCOUNT, account::audit_change, login_log, session};
+use super::{
+    LOGIN, WRONG_ACCOUNT,
+    account::audit_change,
+    login_log,
+    repository::accounts::{self, ProviderAccount},
+    session,
+};
 use auth::oidc::{NO_ACCOUNT, OidcUser};
-use db::{Arg, Row, Store};
+use db::Store;
 use errors::Fault;
 use model::clock;
 use settings::keys::Keys;
@@ -18,18 +24,17 @@ pub(super) async fn provision(store: &Store, keys: &Keys, user: &OidcUser) -> Re
         }
         return Err(name_conflict_error(store, &user.name).await.unwrap_or_else(|error| error.fault()));
     };
-    if found.str(3) == "active" {
-        return Ok(found.text(0));
+    if found.is_active {
+        return Ok(found.grant.name);
     }
-    login_log::record_rejection(store, keys, found.str(0), login_log::BARRED).await?;
+    login_log::record_rejection(store, keys, &found.grant.name, login_log::BARRED).await?;
     Err(Fault::new(LOGIN, "the account is disabled").hint("`civilhub console user enable` enables it"))
 }
 
 /// Builds the error for an account name that is already in use. After a change of issuer, every user's own account looks like
 /// someone else's.
 async fn name_conflict_error(store: &Store, name: &str) -> Result<Fault, db::Error> {
-    let sql = "SELECT name FROM console_user WHERE name = $1 AND origin <> ''";
-    if store.read(sql, &[name.into()]).await?.is_empty() {
+    if !accounts::is_provider_account(store, name).await? {
         return Ok(Fault::new(WRONG_ACCOUNT, "another account already has the name that the provider gives")
             .hint("`civilhub console user list` shows it. Each name belongs to one person"));
     }
@@ -42,40 +47,24 @@ async fn name_conflict_error(store: &Store, name: &str) -> Result<Fault, db::Err
 pub(super) async fn revoke_identity(store: &Store, keys: &Keys, origin: &str) -> Result<(), Fault> {
     let failed = |error: db::Error| error.fault();
     session::end_provider_sessions(store, "", origin).await.map_err(failed)?;
-    let rows = store.read("SELECT name FROM console_user WHERE origin = $1", &[origin.into()]).await.map_err(failed)?;
-    let name = rows.first().map(|row| row.text(0)).unwrap_or_default();
+    let name = accounts::name_of_identity(store, origin).await.map_err(failed)?.unwrap_or_default();
     login_log::record_rejection(store, keys, &name, login_log::NOT_ACCEPTED).await
 }
 
-/// Creates or updates the account from the provider's claims, and writes any change to the audit log. Returns its name, role,
-/// division and state.
-async fn upsert_account(store: &Store, keys: &Keys, user: &OidcUser) -> Result<Option<Row>, db::Error> {
+/// Creates or updates the account from the provider's claims, and writes any change to the audit log.
+async fn upsert_account(store: &Store, keys: &Keys, user: &OidcUser) -> Result<Option<ProviderAccount>, db::Error> {
     let mut tx = store.begin().await?;
     let division = match &user.division {
         Some(division) => division.clone(),
         None => {
-            let existing = tx.read("SELECT division FROM console_user WHERE origin = $1", &[user.origin.as_str().into()]).await?;
-            let Some(existing) = existing.first() else { return Ok(None) };
-            existing.text(0)
+            let Some(existing) = accounts::division_of_identity(&mut tx, &user.origin).await? else { return Ok(None) };
+            existing
         }
     };
-    let args: [Arg; 5] = [
-        user.role.as_str().into(),
-        division.into(),
-        user.origin.as_str().into(),
-        user.name.as_str().into(),
-        clock::millis().into(),
-    ];
-    // The account has no password or TOTP secret, so local login is impossible. A known identity keeps its existing name.
-    let insert = "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at, origin) \
-                SELECT $4, $1, $2, '', '', 0, 'active', 0, 0, $5, $3 \
-                WHERE NOT EXISTS (SELECT 1 FROM console_user WHERE origin = $3) ON CONFLICT (name) DO NOTHING";
-    let change = "UPDATE console_user SET role = $1, division = $2 WHERE origin = $3 AND (role <> $1 OR division <> $2)";
-    let created = tx.execute(insert, &args).await?;
-    let changed = tx.execute(change, &args[..3]).await?;
-    let found = tx.read("SELECT name, role, division, state FROM console_user WHERE origin = $1", &args[2..3]).await?.pop();
-    if let Some(row) = found.as_ref().filter(|_| created + changed > 0) {
-        audit_change(keys, &mut tx, (if created > 0 { "provided" } else { "role" }, row.str(0)), row).await?;
+    let found = accounts::upsert_provider_account(&mut tx, user, division, clock::millis()).await?;
+    if let Some(account) = found.as_ref().filter(|account| account.was_created || account.was_changed) {
+        let action = if account.was_created { "provided" } else { "role" };
+        audit_change(keys, &mut tx, action, &account.grant.name, &account.grant).await?;
     }
     tx.commit().await?;
     Ok(found)
@@ -133,7 +122,7 @@ mod tests {
         let bind = async |name: &str, subject: &str| account::bind(&store, &keys, name, ("new", subject), "root").await;
         enter("li.wei", "old", "1").await.unwrap();
         enter("wang.fang", "old", "2").await.unwrap();
-        session::begin(&store, "li.wei", ("s", String::new())).await.unwrap();
+        session::begin(&store, "li.wei", "s", String::new()).await.unwrap();
         let refused = enter("li.wei", "new", "1").await.unwrap_err();
         assert!(refused.to_string().contains("console user bind"), "{refused}");
         assert!(chinese_message(Lang::Zh, &refused).is_some_and(|text| text.contains("重新绑定")));
@@ -170,7 +159,7 @@ mod tests {
             let user =
                 OidcUser { name: name.to_owned(), role: Role::Reviewer, division: Some(String::new()), origin: name.to_owned() };
             provision(&store, &keys, &user).await.unwrap();
-            session::begin(&store, name, (name, String::new())).await.unwrap();
+            session::begin(&store, name, name, String::new()).await.unwrap();
         }
         revoke_identity(&store, &keys, "li.wei").await.unwrap();
         let remaining = store.read("SELECT name FROM console_session", &[]).await.unwrap();

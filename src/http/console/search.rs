@@ -6,8 +6,6 @@ use std::{
     sync::Arc,
 };
 
-use serde_json::{Value, json};
-
 use super::{
     Console,
     access::{refuse_personal, shown_key},
@@ -27,6 +25,10 @@ use model::{
     agreements::partner::Partner,
     china::{keyed_hash::KeyedHash, resident_id::has_identity_number},
     event::without_groups,
+};
+use versions::repository::{
+    facts::{CaseFact, facts_of_case},
+    objects::{ObjectEvent, latest_events_of_objects},
 };
 
 /// Maximum number of records read for one case, across all divisions.
@@ -137,12 +139,9 @@ async fn processing_states(store: &Store, lines: Vec<LedgerRow>) -> Result<BTree
 
 /// Finds the request records that make up the service request `id`, which has no page of its own.
 async fn of_matter(store: &Store, id: &str) -> Result<Vec<Hit>, db::Error> {
-    let sql = "SELECT event_id, object_id, system FROM service_request WHERE matter = $1 ORDER BY first_at, object_id LIMIT $2";
-    let rows = store.read(sql, &[id.into(), MAX_RECORDS_PER_CASE.into()]).await?;
-    Ok(rows
-        .iter()
-        .map(|row| Hit { event_id: row.text(0), object_id: row.text(1), system: row.text(2), ..Hit::default() })
-        .collect())
+    let records = community::records_of_matter(store, id, MAX_RECORDS_PER_CASE).await?;
+    let hit = |community::MatterRecord { event_id, object_id, system }| Hit { event_id, object_id, system, ..Hit::default() };
+    Ok(records.into_iter().map(hit).collect())
 }
 
 impl Console {
@@ -170,13 +169,10 @@ impl Console {
             }
         }
         let case = KeyedHash::new(&self.hub.keys.hmac).hex(key)[..32].to_owned();
-        let sql = "SELECT f.event_id, f.object_id, f.system, f.dataset, f.subject FROM fact_link l JOIN fact f ON f.object_id = l.object_id \
-                   WHERE l.kind = 'case' AND l.value = $1 ORDER BY f.at, f.object_id LIMIT $2";
-        let rows = self.hub.store.read(sql, &[case.into(), MAX_RECORDS_PER_CASE.into()]).await.map_err(|error| error.fault())?;
-        let is_truncated = i64::try_from(rows.len()) == Ok(MAX_RECORDS_PER_CASE);
-        for row in rows {
-            if hits.iter().all(|hit| hit.object_id != row.str(1)) {
-                let [event_id, object_id, system, dataset, subject] = [0, 1, 2, 3, 4].map(|column| row.text(column));
+        let facts = facts_of_case(&self.hub.store, &case, MAX_RECORDS_PER_CASE).await.map_err(|error| error.fault())?;
+        let is_truncated = i64::try_from(facts.len()) == Ok(MAX_RECORDS_PER_CASE);
+        for CaseFact { event_id, object_id, system, dataset, subject } in facts {
+            if hits.iter().all(|hit| hit.object_id != object_id) {
                 hits.push(Hit { event_id, object_id, system, dataset, subject, ..Hit::default() });
             }
         }
@@ -187,8 +183,8 @@ impl Console {
     /// Returns the records most recently received by the routers, newest first.
     pub(super) async fn newest(&self, viewer: &Viewer) -> Result<Vec<Hit>, db::Error> {
         let (store, mut hits) = (&self.hub.store, Vec::new());
-        for row in store.read("SELECT chain FROM ledger_head WHERE chain LIKE 'router.%'", &[]).await? {
-            let rows = ledger::page::before(store, &row.text(0), i64::MAX, NEWEST).await?;
+        for chain in ledger::repository::chains::router_chain_names(store).await? {
+            let rows = ledger::page::before(store, &chain, i64::MAX, NEWEST).await?;
             let received = rows.into_iter().filter(|row| row.kind == Kind::Received.as_str());
             hits.extend(received.map(|row| Hit { event_id: row.event_id, system: row.system, at: row.at, ..Hit::default() }));
         }
@@ -229,15 +225,13 @@ impl Console {
         for id in self.hub.objects(settlement, dataset, key) {
             objects.insert(id, (settlement.to_owned(), dataset.to_owned(), key.to_owned()));
         }
-        let rows: Value = objects.keys().map(|id| json!([id])).collect();
-        let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-        let found = self.hub.store.read(sql, &[(&rows).into()]).await?;
-        let hit = |row: &db::Row| {
-            let (object_id, event_id) = (row.text(0), row.text(1));
+        let ids: Vec<&str> = objects.keys().map(String::as_str).collect();
+        let found = latest_events_of_objects(&self.hub.store, &ids).await?;
+        let hit = |ObjectEvent { object_id, event_id }| {
             let (system, dataset, subject) = objects.get(&object_id).cloned().unwrap_or_default();
             Hit { event_id, object_id, system, dataset, subject, ..Hit::default() }
         };
-        Ok(found.iter().map(hit).collect())
+        Ok(found.into_iter().map(hit).collect())
     }
 }
 
@@ -334,7 +328,7 @@ mod tests {
             system: String::new(),
             bookdate: String::new(),
             dataset: String::new(),
-            body: json!({ "delivery": delivery }).to_string(),
+            body: serde_json::json!({ "delivery": delivery }).to_string(),
             hash: String::new(),
         };
         let states = processing_states(&store, [("a", "b1"), ("a", "l1"), ("b", "l2")].map(delivered).into()).await.unwrap();

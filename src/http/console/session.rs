@@ -10,7 +10,15 @@ use axum::{
 };
 use sha2::{Digest, Sha256};
 
-use super::{Console, FORBIDDEN, guard::cookie, i18n::Lang, password, tables::TableParams, view};
+pub(super) use super::repository::accounts::end_provider_sessions;
+use super::{
+    Console, FORBIDDEN,
+    guard::cookie,
+    i18n::Lang,
+    repository::accounts::{self, NewSession, Session},
+    tables::TableParams,
+    view,
+};
 use auth::{
     oidc::random_token,
     role::{Permission, Role},
@@ -136,7 +144,7 @@ impl FromRequestParts<Arc<Console>> for Viewer {
         let Some(token) = cookie(&parts.headers, COOKIE).filter(|token| token.len() == 64) else { return Err(to_login(parts)) };
         let id = hash(token);
         match find(&console.hub.store, &id).await {
-            Ok(Some((name, role, division, csrf, has_initial_password))) => {
+            Ok(Some(Session { name, role, division, csrf, has_initial_password, .. })) => {
                 let table_params = TableParams::parse(parts.uri.query().unwrap_or_default(), &console.hub.keys);
                 let separate_duties = console.hub.config.console.separate_duties;
                 let mut viewer = Self {
@@ -196,44 +204,29 @@ fn hash(token: &str) -> String {
     hex::encode(Sha256::digest(token.as_bytes()))
 }
 
-/// A session's account name, role, division, CSRF token, and whether the password is still the initial one.
-type SessionRow = (String, Role, String, String, bool);
-
-async fn find(store: &Store, id: &str) -> Result<Option<SessionRow>, Error> {
-    let sql = "SELECT s.name, s.csrf, s.created_at, s.seen_at, u.role, u.division, u.password FROM console_session s \
-               JOIN console_user u ON u.name = s.name WHERE s.id = $1 AND u.state = 'active'";
-    let rows = store.read(sql, &[id.into()]).await?;
-    let Some(row) = rows.first() else { return Ok(None) };
+/// Loads a session and records its use. An expired session is ended instead.
+async fn find(store: &Store, id: &str) -> Result<Option<Session>, Error> {
+    let Some(session) = accounts::session(store, id).await? else { return Ok(None) };
     let now = clock::millis();
     // Use the absolute difference, so that a session started under a fast clock also expires.
-    if now - row.int(2) > LIFE_SECONDS * 1000 || (now - row.int(3)).abs() > IDLE_MILLIS {
+    if now - session.created_at > LIFE_SECONDS * 1000 || (now - session.seen_at).abs() > IDLE_MILLIS {
         end(store, id).await?;
         return Ok(None);
     }
-    if now - row.int(3) > TOUCH_INTERVAL_MILLIS {
-        store.write("UPDATE console_session SET seen_at = $2 WHERE id = $1", &[id.into(), now.into()]).await?;
+    if now - session.seen_at > TOUCH_INTERVAL_MILLIS {
+        accounts::touch_session(store, id, now).await?;
     }
-    Ok(Some((
-        row.text(0),
-        Role::parse(&row.text(4)),
-        row.text(5),
-        row.text(1),
-        row.str(6).ends_with(password::INITIAL_PASSWORD_SUFFIX),
-    )))
+    Ok(Some(session))
 }
 
 /// Creates a session and returns its cookie token. `sid` and the encrypted `token` come from the OIDC provider, and are empty
 /// for a local account.
-pub(super) async fn begin(store: &Store, name: &str, (sid, token): (&str, String)) -> Result<String, Error> {
+pub(super) async fn begin(store: &Store, name: &str, sid: &str, token: String) -> Result<String, Error> {
     let (cookie_token, now) = (random_token(), clock::millis());
     let mut tx = store.begin().await?;
-    let sql = "INSERT INTO console_session (id, name, csrf, created_at, seen_at, sid, token) VALUES ($1, $2, $3, $4, $4, $5, $6)";
-    tx.execute(sql, &[hash(&cookie_token).into(), name.into(), random_token().into(), now.into(), sid.into(), token.into()])
-        .await?;
-    let sql = "DELETE FROM console_session WHERE created_at < $2 OR seen_at < $3 OR name = $1 AND id NOT IN \
-               (SELECT id FROM console_session WHERE name = $1 ORDER BY created_at DESC, id LIMIT $4)";
-    let args = [name.into(), (now - LIFE_SECONDS * 1000).into(), (now - IDLE_MILLIS).into(), MAX_SESSIONS.into()];
-    tx.execute(sql, &args).await?;
+    let session = NewSession { id: hash(&cookie_token), name, csrf: random_token(), at: now, sid, token };
+    accounts::insert_session(&mut tx, session).await?;
+    accounts::prune_sessions(&mut tx, name, now - LIFE_SECONDS * 1000, now - IDLE_MILLIS, MAX_SESSIONS).await?;
     tx.commit().await?;
     Ok(cookie_token)
 }
@@ -241,18 +234,9 @@ pub(super) async fn begin(store: &Store, name: &str, (sid, token): (&str, String
 /// Ends a session. Returns the encrypted OIDC token that it was started with, if any.
 pub(super) async fn end(store: &Store, id: &str) -> Result<Option<String>, Error> {
     let mut tx = store.begin().await?;
-    let rows = tx.read("DELETE FROM console_session WHERE id = $1 RETURNING token", &[id.into()]).await?;
+    let token = accounts::delete_session(&mut tx, id).await?;
     tx.commit().await?;
-    Ok(rows.first().map(|row| row.text(0)).filter(|token| !token.is_empty()))
-}
-
-/// Ends the session with the provider's session ID `sid`, or without one, all sessions of the identity `origin`. Returns the
-/// number ended.
-pub(super) async fn end_provider_sessions(store: &Store, sid: &str, origin: &str) -> Result<u64, Error> {
-    // The identity's sessions without a `sid` end too, because any of them could be the one meant.
-    let sql = "DELETE FROM console_session WHERE ($1 <> '' AND sid = $1) OR ($2 <> '' AND ($1 = '' OR sid = '') AND name IN \
-               (SELECT name FROM console_user WHERE origin = $2))";
-    store.write(sql, &[sid.into(), origin.into()]).await
+    Ok(token.filter(|token| !token.is_empty()))
 }
 
 #[cfg(test)]
@@ -270,8 +254,8 @@ mod tests {
         let (initial, chosen) = ("a password of some length", "another password of length");
         let parts = axum::http::Request::new(()).into_parts().0;
         let blocked = async |separate_duties: bool| {
-            let token = begin(&store, "li.wei", ("", String::new())).await.unwrap();
-            let has_initial_password = find(&store, &hash(&token)).await.unwrap().unwrap().4;
+            let token = begin(&store, "li.wei", "", String::new()).await.unwrap();
+            let has_initial_password = find(&store, &hash(&token)).await.unwrap().unwrap().has_initial_password;
             let viewer = Viewer { separate_duties, has_initial_password, ..Viewer::anonymous(&parts) };
             ["/console/citizens", PASSWORD, "/console/logout"].map(|path| viewer.is_blocked_from(path))
         };

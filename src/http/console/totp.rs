@@ -9,7 +9,6 @@ use sha1::Sha1;
 const STEP_SECONDS: i64 = 30;
 /// Length of a secret, in bytes.
 const LENGTH: usize = 20;
-const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
 /// Generates a random secret.
 pub(super) fn secret() -> [u8; LENGTH] {
@@ -43,20 +42,7 @@ pub(super) fn verify_code(secret: &[u8], given: &str, now: i64, used: i64) -> Op
 
 /// Encodes bytes as base32 without padding, as authenticator apps expect.
 pub fn base32(bytes: &[u8]) -> String {
-    let (mut text, mut buffer, mut bits) = (String::new(), 0_u32, 0);
-    for byte in bytes {
-        buffer = (buffer << 8) | u32::from(*byte);
-        bits += 8;
-        while bits >= 5 {
-            bits -= 5;
-            text.push(char::from(ALPHABET[((buffer >> bits) & 31) as usize]));
-        }
-        buffer &= (1 << bits) - 1;
-    }
-    if bits > 0 {
-        text.push(char::from(ALPHABET[((buffer << (5 - bits)) & 31) as usize]));
-    }
-    text
+    data_encoding::BASE32_NOPAD.encode(bytes)
 }
 
 #[cfg(test)]

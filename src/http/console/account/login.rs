@@ -1,8 +1,8 @@
 //! Login and password change with password and TOTP code. Repeated failures lock the account.
 
 use super::{
-    super::{BAD_ACCOUNT, LOGIN, login_log, password, session, totp},
-    COLUMNS, account, audit_change, hash_password,
+    super::{BAD_ACCOUNT, LOGIN, login_log, password, repository::accounts, session, totp},
+    audit_change, hash_password,
 };
 use db::Store;
 use errors::Fault;
@@ -32,12 +32,10 @@ pub(in super::super) async fn start_session(
     name: &str,
     verified_hash: &str,
 ) -> Result<String, Fault> {
-    let token = session::begin(store, name, ("", String::new())).await.map_err(|error| error.fault())?;
+    let token = session::begin(store, name, "", String::new()).await.map_err(|error| error.fault())?;
     // Check after creating the session: a concurrent reset has either changed the password already or will end this session.
     // The check is a write, so that it waits for a reset that has deleted the sessions but not yet committed.
-    let sql = "UPDATE console_user SET state = 'active' WHERE name = $1 AND password = $2 AND state = 'active'";
-    let rows = store.write(sql, &[name.into(), verified_hash.into()]).await.map_err(|error| error.fault())?;
-    if rows == 0 {
+    if !accounts::confirm_active(store, name, verified_hash).await.map_err(|error| error.fault())? {
         return reject_login(store, keys, name, login_log::BARRED).await;
     }
     login_log::record_session(store, keys, name, login_log::ENTERED).await.map(|()| token)
@@ -46,39 +44,33 @@ pub(in super::super) async fn start_session(
 /// Verifies a password and TOTP code. Returns the stored password hash that matched.
 pub(in super::super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, code: &str) -> Result<String, Fault> {
     let failed = |error: db::Error| error.fault();
-    let sql = format!("SELECT {COLUMNS}, password, totp, totp_step, failures FROM console_user WHERE name = $1");
-    let rows = store.read(&sql, &[name.into()]).await.map_err(failed)?;
-    let (stored, entered) = (rows.first().map(|row| row.text(7)), secret.to_owned());
+    let found = accounts::credentials(store, name).await.map_err(failed)?;
+    let (stored, entered) = (found.as_ref().map(|found| found.password_hash.clone()), secret.to_owned());
     let password_matches =
         tokio::task::spawn_blocking(move || password::verify_password(&entered, stored.as_deref())).await.unwrap_or(false);
-    let Some(row) = rows.first() else { return reject_login(store, keys, "", login_log::UNKNOWN).await };
-    let (found, now) = (account(row), clock::millis());
-    if found.state != "active" || found.locked_until > now {
+    let Some(found) = found else { return reject_login(store, keys, "", login_log::UNKNOWN).await };
+    let now = clock::millis();
+    if found.account.state != "active" || found.account.locked_until > now {
         return reject_login(store, keys, name, login_log::BARRED).await;
     }
     // The secret may be encrypted under newer keys. That is not the user's failure and must not count toward the lockout.
-    let key = keys.open(row.str(8)).ok_or_else(login_error)?;
-    let step = totp::verify_code(&key, code, totp::step(now), row.int(9)).filter(|_| password_matches && !key.is_empty());
+    let key = keys.open(&found.encrypted_totp).ok_or_else(login_error)?;
+    let step = totp::verify_code(&key, code, totp::step(now), found.totp_step).filter(|_| password_matches && !key.is_empty());
     let Some(step) = step else {
-        let sql = "UPDATE console_user SET locked_until = CASE WHEN failures + 1 >= $2 THEN $3 ELSE locked_until END, \
-                   failures = CASE WHEN failures + 1 >= $2 THEN 0 ELSE failures + 1 END WHERE name = $1";
-        store.write(sql, &[name.into(), MAX_FAILURES.into(), (now + LOCKED_MILLIS).into()]).await.map_err(failed)?;
-        let reason = if row.int(10) + 1 >= MAX_FAILURES { login_log::LOCKED } else { login_log::WRONG };
+        accounts::count_failure(store, name, MAX_FAILURES, now + LOCKED_MILLIS).await.map_err(failed)?;
+        let reason = if found.failures + 1 >= MAX_FAILURES { login_log::LOCKED } else { login_log::WRONG };
         return reject_login(store, keys, name, reason).await;
     };
-    consume_totp_step(store, name, row.str(7), step).await.map(|()| row.text(7))
+    consume_totp_step(store, name, &found.password_hash, step).await?;
+    Ok(found.password_hash)
 }
 
 /// Marks a TOTP step as used and clears the failure count. Fails if a concurrent login used the same code, or if the account
 /// was locked or reset while the password was being hashed.
 async fn consume_totp_step(store: &Store, name: &str, verified_hash: &str, step: i64) -> Result<(), Fault> {
-    let sql = "UPDATE console_user SET totp_step = $2, failures = 0 \
-               WHERE name = $1 AND totp_step < $2 AND password = $3 AND locked_until <= $4";
-    let args = [name.into(), step.into(), verified_hash.into(), clock::millis().into()];
-    match store.write(sql, &args).await.map_err(|error| error.fault())? {
-        0 => Err(login_error()),
-        _ => Ok(()),
-    }
+    let is_used =
+        accounts::use_totp_step(store, name, step, verified_hash, clock::millis()).await.map_err(|error| error.fault())?;
+    if is_used { Ok(()) } else { Err(login_error()) }
 }
 
 /// Changes the user's own password and ends their other sessions. The TOTP secret stays. `who` is the account name and the
@@ -101,12 +93,10 @@ pub(in super::super) async fn change_password(
     let failed = |error: db::Error| error.fault();
     let mut tx = store.begin().await.map_err(failed)?;
     // Do not overwrite a password set by a concurrent reset.
-    let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND password = $3 RETURNING name, role, division";
-    let rows = tx.read(sql, &[name.into(), stored.into(), verified_hash.into()]).await.map_err(failed)?;
-    let Some(row) = rows.first() else { return Err(login_error()) };
-    let sql = "DELETE FROM console_session WHERE name = $1 AND id <> $2";
-    tx.execute(sql, &[name.into(), session_id.into()]).await.map_err(failed)?;
-    audit_change(keys, &mut tx, ("password", name), row).await.map_err(failed)?;
+    let grant =
+        accounts::replace_password(&mut tx, name, &stored, &verified_hash).await.map_err(failed)?.ok_or_else(login_error)?;
+    accounts::delete_other_sessions(&mut tx, name, session_id).await.map_err(failed)?;
+    audit_change(keys, &mut tx, "password", name, &grant).await.map_err(failed)?;
     tx.commit().await.map_err(failed)
 }
 

@@ -14,13 +14,14 @@ use super::{
         form::SubmittedForm,
         i18n::Lang,
         login_log,
+        repository::approvals::{self, Decision, NewRequest, StoredRequest},
         session::Viewer,
         view::{Button, Form, Input, Page, Part, division_name, format_timestamp, thousands},
     },
     failures::{answer, count_changed_error, replayable_as_shown},
 };
 use auth::role::Permission;
-use db::{Arg, Pages, Store};
+use db::Store;
 use dead_letters::{Filter, replay};
 use errors::Fault;
 use ledger::{Entry, chain};
@@ -74,23 +75,12 @@ pub(super) struct ApprovalRequest {
     decided_at: i64,
 }
 
-const COLUMNS: &str = "id, kind, filter, letters, reason, asked_by, asked_at, decided_by, decided_at";
-
-/// Converts a database row into a request. Returns `None` if it is outside the viewer's division.
-fn read(viewer: &Viewer, row: &db::Row) -> Option<ApprovalRequest> {
-    let filter: Filter = serde_json::from_str(&row.text(2)).ok()?;
+/// Converts a stored request. Returns `None` if it is outside the viewer's division.
+fn read(viewer: &Viewer, stored: StoredRequest) -> Option<ApprovalRequest> {
+    let StoredRequest { id, kind, filter, count, reason, requested_by, requested_at, decided_by, decided_at } = stored;
+    let (kind, filter) = (ApprovalKind::parse(&kind), serde_json::from_str::<Filter>(&filter).ok()?);
     let is_visible = viewer.sees(filter.division.as_deref().unwrap_or_default());
-    is_visible.then(|| ApprovalRequest {
-        id: row.text(0),
-        kind: ApprovalKind::parse(&row.text(1)),
-        filter,
-        count: row.int(3),
-        reason: row.text(4),
-        requested_by: row.text(5),
-        requested_at: row.int(6),
-        decided_by: row.text(7),
-        decided_at: row.int(8),
-    })
+    is_visible.then_some(ApprovalRequest { id, kind, filter, count, reason, requested_by, requested_at, decided_by, decided_at })
 }
 
 /// Creates an approval request for `count` dead letters that match the filter.
@@ -101,25 +91,22 @@ pub(super) async fn create_request(
     reason: &str,
 ) -> Result<(), Fault> {
     let _guard = console.ledger_lock.lock().await;
-    insert_request(&console.hub.store, &viewer.name, (kind, filter, count), reason).await.map_err(|error| error.fault())
+    insert_request(&console.hub.store, &viewer.name, kind, filter, count, reason).await.map_err(|error| error.fault())
 }
 
 /// Inserts a request unless an identical one is open, so that a double submission creates only one.
 async fn insert_request(
     store: &Store,
     by: &str,
-    (kind, filter, count): (ApprovalKind, &Filter, i64),
+    kind: ApprovalKind,
+    filter: &Filter,
+    count: i64,
     reason: &str,
 ) -> Result<(), db::Error> {
     let text = serde_json::to_string(filter).unwrap_or_default();
     let now = clock::millis();
     let id = hex::encode(&Sha256::digest(format!("{by}/{now}/{}/{text}", kind.as_str()).as_bytes())[..8]);
-    let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
-               SELECT $1, $2, $3, CAST($4 AS BIGINT), $5, $6, CAST($7 AS BIGINT), 'open', '', 0 WHERE NOT EXISTS \
-               (SELECT 1 FROM console_request WHERE state = 'open' AND kind = $2 AND filter = $3 AND letters = $4 \
-               AND reason = $5 AND asked_by = $6)";
-    let args = [id.into(), kind.as_str().into(), text.into(), count.into(), reason.into(), by.into(), now.into()];
-    store.write(sql, &args).await.map(drop)
+    approvals::insert(store, NewRequest { id, kind: kind.as_str(), filter: text, count, reason, by, at: now }).await
 }
 
 /// Maximum number of pending requests listed.
@@ -127,18 +114,8 @@ const MAX_PENDING: usize = 200;
 
 /// Loads the oldest pending requests that the viewer made or may decide, paging past all others.
 async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<ApprovalRequest>, db::Error> {
-    let sql = format!(
-        "SELECT {COLUMNS} FROM console_request WHERE state = 'open' AND (asked_at, id) > ($1, $2) ORDER BY asked_at, id LIMIT $3"
-    );
-    let mut pages = Pages::new(store, &sql, &[], vec![(6, Arg::Int(i64::MIN)), (0, Arg::from(""))], MAX_PENDING as i64);
-    let mut open = Vec::new();
-    while open.len() < MAX_PENDING {
-        let Some(rows) = pages.read().await? else { break };
-        let visible = rows.iter().filter_map(|row| read(viewer, row));
-        open.extend(visible.filter(|request| viewer.may(request.kind.permission()) || request.requested_by == viewer.name));
-    }
-    open.truncate(MAX_PENDING);
-    Ok(open)
+    let is_listed = |request: &ApprovalRequest| viewer.may(request.kind.permission()) || request.requested_by == viewer.name;
+    approvals::oldest_open(store, MAX_PENDING, |stored| read(viewer, stored).filter(is_listed)).await
 }
 
 /// Adds the pending requests with their buttons, and the viewer's own approved unmask requests and recent rejections.
@@ -168,12 +145,9 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
             }));
         }
     }
-    let sql = format!(
-        "SELECT {COLUMNS} FROM console_request WHERE state = 'approved' AND kind = 'sight' AND asked_by = $1 AND decided_at > $2 ORDER BY decided_at"
-    );
-    let args = [viewer.name.as_str().into(), (clock::millis() - UNMASK_APPROVAL_MILLIS).into()];
-    for row in store.read(&sql, &args).await.map_err(|error| error.fault())? {
-        let Some(request) = read(viewer, &row) else { continue };
+    let since = clock::millis() - UNMASK_APPROVAL_MILLIS;
+    for stored in approvals::approved_unmaskings(store, &viewer.name, since).await.map_err(|error| error.fault())? {
+        let Some(request) = read(viewer, stored) else { continue };
         let until = format_timestamp(request.decided_at + UNMASK_APPROVAL_MILLIS);
         let text = match lang {
             Lang::Zh => format!("{} 已批准：查看 {} 条完整信息，{until} 前有效", request.decided_by, thousands(request.count)),
@@ -191,10 +165,7 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
 /// Returns notices for the viewer's requests that were rejected in the last week. Without them, a request would just
 /// disappear from the page.
 async fn rejection_notices(store: &Store, viewer: &Viewer) -> Result<Vec<String>, db::Error> {
-    let sql = format!(
-        "SELECT {COLUMNS} FROM console_request WHERE state = 'refused' AND asked_by = $1 AND decided_at > $2 ORDER BY decided_at"
-    );
-    let rows = store.read(&sql, &[viewer.name.as_str().into(), (clock::millis() - 7 * clock::DAY_MS).into()]).await?;
+    let rejected = approvals::rejected(store, &viewer.name, clock::millis() - 7 * clock::DAY_MS).await?;
     let note = |request: ApprovalRequest| match viewer.lang {
         Lang::Zh => {
             format!("{} 已驳回您于 {} 提出的申请：{}", request.decided_by, format_timestamp(request.requested_at), request.reason)
@@ -208,7 +179,7 @@ async fn rejection_notices(store: &Store, viewer: &Viewer) -> Result<Vec<String>
             )
         }
     };
-    Ok(rows.iter().filter_map(|row| read(viewer, row)).map(note).collect())
+    Ok(rejected.into_iter().filter_map(|stored| read(viewer, stored)).map(note).collect())
 }
 
 fn caption(console: &Console, lang: Lang, request: &ApprovalRequest) -> String {
@@ -232,12 +203,10 @@ fn caption(console: &Console, lang: Lang, request: &ApprovalRequest) -> String {
 
 /// Loads the viewer's approved unmask request `id`, if the approval has not expired.
 pub(super) async fn approved(console: &Console, viewer: &Viewer, id: &str) -> Result<ApprovalRequest, Fault> {
-    let sql = format!(
-        "SELECT {COLUMNS} FROM console_request WHERE id = $1 AND COALESCE(state = 'approved', FALSE) AND kind = 'sight' AND asked_by = $2 AND decided_at > $3"
-    );
-    let args = [id.into(), viewer.name.as_str().into(), (clock::millis() - UNMASK_APPROVAL_MILLIS).into()];
-    let rows = console.hub.store.read(&sql, &args).await.map_err(|error| error.fault())?;
-    rows.first().and_then(|row| read(viewer, row)).ok_or_else(not_found)
+    let since = clock::millis() - UNMASK_APPROVAL_MILLIS;
+    let found =
+        approvals::approved_unmasking(&console.hub.store, id, &viewer.name, since).await.map_err(|error| error.fault())?;
+    found.and_then(|stored| read(viewer, stored)).ok_or_else(not_found)
 }
 
 /// Handles `POST /console/requests`: approves or rejects a request.
@@ -248,9 +217,8 @@ pub(in super::super) async fn decide(State(console): State<Arc<Console>>, form: 
 async fn apply_decision(console: &Console, form: &SubmittedForm) -> Result<(), Fault> {
     let failed = |error: db::Error| error.fault();
     let (store, id, me) = (&console.hub.store, form.fields.get("id"), form.viewer.name.as_str());
-    let sql = format!("SELECT {COLUMNS} FROM console_request WHERE id = $1 AND COALESCE(state = 'open', FALSE)");
-    let rows = store.read(&sql, &[id.into()]).await.map_err(failed)?;
-    let request = rows.first().and_then(|row| read(&form.viewer, row)).ok_or_else(not_waiting)?;
+    let found = approvals::find_open(store, id).await.map_err(failed)?;
+    let request = found.and_then(|stored| read(&form.viewer, stored)).ok_or_else(not_waiting)?;
     form.viewer.need(request.kind.permission())?;
     let approve = form.fields.get("answer") == "approve";
     if approve && request.requested_by == me {
@@ -258,10 +226,10 @@ async fn apply_decision(console: &Console, form: &SubmittedForm) -> Result<(), F
     }
     let is_replay = approve && request.kind == ApprovalKind::Replay;
     let dead_letters = if is_replay { replayable_as_shown(console, &request.filter, request.count).await? } else { Vec::new() };
-    let state = if approve { "approved" } else { "refused" };
+    let decision = if approve { Decision::Approved } else { Decision::Rejected };
     let second = if approve { format!("; approved by {me}") } else { String::new() };
     let reason = format!("{}: {}{second}", request.requested_by, request.reason);
-    close(store, &console.hub.keys, [id, state, me], &dead_letters, &reason).await
+    close(store, &console.hub.keys, id, decision, me, &dead_letters, &reason).await
 }
 
 /// Returns the error for a request that is already decided or belongs to another division, without revealing which.
@@ -274,17 +242,19 @@ fn not_waiting() -> Fault {
 async fn close(
     store: &Store,
     keys: &Keys,
-    [id, state, by]: [&str; 3],
+    id: &str,
+    decision: Decision,
+    by: &str,
     dead_letters: &[String],
     reason: &str,
 ) -> Result<(), Fault> {
     let failed = |error: db::Error| error.fault();
     let mut tx = store.begin().await.map_err(failed)?;
     // Of two concurrent decisions, only the first succeeds.
-    let sql = "UPDATE console_request SET state = $2, decided_by = $3, decided_at = $4 WHERE id = $1 AND COALESCE(state = 'open', FALSE)";
-    if tx.execute(sql, &[id.into(), state.into(), by.into(), clock::millis().into()]).await.map_err(failed)? == 0 {
+    if !approvals::decide(&mut tx, id, decision, by, clock::millis()).await.map_err(failed)? {
         return Err(not_waiting());
     }
+    let state = decision.as_str();
     let body = json!({ "decision": format!("request-{state}"), "of": id, "by": by, "reason": redact_numbers(reason) });
     let (event_id, bookdate) = (format!("request {id}"), clock::iso_date(clock::today()));
     let (system, dataset) = (login_log::SYSTEM.to_owned(), "request".to_owned());
@@ -315,7 +285,7 @@ mod tests {
         let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
                    VALUES ('1', 'replay', '', 1, '', 'li', 0, 'open', '', 0)";
         store.write(sql, &[]).await.unwrap();
-        let approve = || close(&store, &keys, ["1", "approved", "wang"], &dead_letters, "agreement signed");
+        let approve = || close(&store, &keys, "1", Decision::Approved, "wang", &dead_letters, "agreement signed");
         assert_eq!(approve().await.unwrap_err().code, count_changed_error(0).code);
         let sql = "INSERT INTO dead (id, state, stage, subscription, partition_key, event_id, occurrence, system, bookdate, dataset, \
                    code, faults, body, at, note, place) \
@@ -332,9 +302,9 @@ mod tests {
     async fn rejection_is_audited_and_shown_to_the_requester() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        insert_request(&store, "li", (ApprovalKind::Replay, &Filter::default(), 150), "agreement signed").await.unwrap();
+        insert_request(&store, "li", ApprovalKind::Replay, &Filter::default(), 150, "agreement signed").await.unwrap();
         let id = store.read("SELECT id FROM console_request", &[]).await.unwrap()[0].text(0);
-        close(&store, &Keys::dry_run(), [&id, "refused", "wang"], &[], "li: agreement signed").await.unwrap();
+        close(&store, &Keys::dry_run(), &id, Decision::Rejected, "wang", &[], "li: agreement signed").await.unwrap();
         assert!(store.read("SELECT body FROM ledger", &[]).await.unwrap()[0].str(0).contains("request-refused"));
         let (parts, ()) = axum::http::Request::new(()).into_parts();
         for (name, notices) in [("li", 1), ("wang", 0)] {
@@ -348,7 +318,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
         for by in ["li", "li", "wang"] {
-            insert_request(&store, by, (ApprovalKind::Replay, &Filter::default(), 150), "agreement signed").await.unwrap();
+            insert_request(&store, by, ApprovalKind::Replay, &Filter::default(), 150, "agreement signed").await.unwrap();
         }
         assert_eq!(store.read("SELECT id FROM console_request", &[]).await.unwrap().len(), 2);
     }
@@ -362,7 +332,7 @@ mod tests {
                    SELECT value ->> 0, $2, 1, '', 'li', 0, 'open', '', 0 FROM {rows}";
         for (division, count) in [("220102", MAX_PENDING), ("220104", 1)] {
             let filter = serde_json::to_string(&Filter { division: Some(division.to_owned()), ..Filter::default() }).unwrap();
-            store.write(sql, &[Arg::rows((0..count).map(|one| format!("{division}-{one}"))), filter.into()]).await.unwrap();
+            store.write(sql, &[db::Arg::rows((0..count).map(|one| format!("{division}-{one}"))), filter.into()]).await.unwrap();
         }
         let (parts, ()) = axum::http::Request::new(()).into_parts();
         for (division, listed) in [("220104", 1), ("", MAX_PENDING)] {

@@ -54,8 +54,7 @@ fn waiting(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapsh
 
 async fn day(console: &Console, lang: Lang, requested: &str) -> Result<Page, db::Error> {
     let store = &console.hub.store;
-    let days = store.read("SELECT bookdate FROM handed_over ORDER BY bookdate DESC LIMIT 1", &[]).await?;
-    let newest = days.first().map_or_else(|| clock::iso_date(clock::today()), |row| row.text(0));
+    let newest = ledger::repository::books::newest_bookdate(store).await?.unwrap_or_else(|| clock::iso_date(clock::today()));
     let date = if clock::parse_day(requested).is_some() { requested.to_owned() } else { newest };
     let input = Input::day("date", lang.t("日期", "Day"), &date);
     let form = Form::get(lang.t("选择日期", "Choose a day"), "/console/books", vec![input], lang.t("查看", "Show"));
@@ -92,11 +91,9 @@ async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Resul
 async fn queries(store: &Store, providers: &ProviderRegistry, lang: Lang, page: Page, date: &str) -> Result<Page, db::Error> {
     let from = clock::beginning_of(date).unwrap_or(0);
     let to = from + clock::DAY_MS;
-    let sql =
-        "SELECT provider, state, COUNT(*) FROM verification_query WHERE sent_at >= $1 AND sent_at < $2 GROUP BY provider, state";
     let mut by_provider: BTreeMap<String, BTreeMap<String, i64>> = BTreeMap::new();
-    for row in store.read(sql, &[from.into(), to.into()]).await? {
-        by_provider.entry(row.text(0)).or_default().insert(row.text(1), row.int(2));
+    for queries in verification::repository::requests::query_counts_by_provider(store, from, to).await? {
+        by_provider.entry(queries.provider).or_default().insert(queries.state, queries.count);
     }
     let row = |source: &ProviderConfig| {
         let none = BTreeMap::new();
@@ -130,15 +127,13 @@ async fn queries(store: &Store, providers: &ProviderRegistry, lang: Lang, page: 
 
 /// Adds the table of that day's settlements per institution, with the open differences from the nightly reconciliation.
 async fn settlements(store: &Store, lang: Lang, page: Page, date: &str) -> Result<Page, db::Error> {
-    let open = "SELECT institution, COUNT(*) FROM recon_line WHERE settled_on = $1 AND state IN ('open', 'disputed') GROUP BY institution";
+    let open = settlement::open_differences_by_institution(store, date).await?;
     // Values are [settlements, aid, differences]. An institution may have differences but no settlements at the hub.
     let mut all: BTreeMap<String, [i64; 3]> =
-        store.read(open, &[date.into()]).await?.iter().map(|row| (row.text(0), [0, 0, row.int(1)])).collect();
-    let sql = "SELECT institution, COUNT(*), CAST(SUM(aid) AS BIGINT) FROM settlement WHERE settled_on = $1 \
-               GROUP BY institution ORDER BY institution";
-    for row in store.read(sql, &[date.into()]).await? {
-        let [settled, aid, _] = all.entry(row.text(0)).or_default();
-        (*settled, *aid) = (row.int(1), row.int(2));
+        open.into_iter().map(|(institution, differences)| (institution, [0, 0, differences])).collect();
+    for totals in settlement::day_totals_by_institution(store, date).await? {
+        let [settled, aid, _] = all.entry(totals.institution).or_default();
+        (*settled, *aid) = (totals.settlements, totals.aid);
     }
     let rows = all.into_iter().map(|(institution, [settled, aid, differences])| {
         vec![institution.into(), Cell::count(settled), Cell::number(yuan(aid)), Cell::error_count(differences)]

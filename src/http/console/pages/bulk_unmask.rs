@@ -25,7 +25,7 @@ use super::{
 };
 use auth::role::Permission;
 use db::Store;
-use dead_letters::{Filter, Selection, Summary, json_ids};
+use dead_letters::{Filter, Selection, Summary, repository::encrypted_bodies};
 use errors::Fault;
 use model::event::Event;
 use telemetry::log::redact_numbers;
@@ -111,10 +111,9 @@ async fn plain(console: &Console, viewer: &Viewer, dead_letters: &[Summary], rea
     let about: Vec<_> = dead_letters.iter().map(identity).collect();
     let accesses = about.iter().map(|(about, system, dataset)| DataAccess { what: "record", about, system, dataset });
     console.audit_access(viewer, &accesses.collect::<Vec<_>>(), reason).await?;
-    let ids = json_ids(dead_letters.iter().map(|dead_letter| dead_letter.id.as_str()));
-    let rows = store.read("SELECT id, body FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})", &[ids.into()]).await;
-    let rows = rows.map_err(|error| error.fault())?;
-    let body = |id: &str| rows.iter().find(|row| row.text(0) == id).and_then(|row| console.hub.keys.open(&row.text(1)));
+    let ids: Vec<&str> = dead_letters.iter().map(|dead_letter| dead_letter.id.as_str()).collect();
+    let bodies = encrypted_bodies(store, &ids).await.map_err(|error| error.fault())?;
+    let body = |id: &str| bodies.get(id).and_then(|body| console.hub.keys.open(body));
     let row = |dead_letter: &Summary| {
         let found: Vec<Fault> = serde_json::from_value(dead_letter.faults.clone()).unwrap_or_default();
         let schema = console.hub.registry.latest(&dead_letter.dataset.as_str().into());

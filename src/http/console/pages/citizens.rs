@@ -222,10 +222,9 @@ pub(super) async fn in_scope(console: &Console, viewer: &Viewer, keys: &str) -> 
 /// Returns whether any event of the person has a division that satisfies `is_visible`. All events are checked, because after a
 /// move only the latest may belong to the new county.
 async fn has_a_record(store: &Store, keys: &str, is_visible: impl Fn(&str) -> bool) -> Result<bool, db::Error> {
-    let sql = "SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})";
-    let rows = store.read(sql, &[keys.into()]).await?;
-    for page in rows.chunks(EVENTS_PER_QUERY) {
-        let events: Vec<&str> = page.iter().map(|row| row.str(0)).collect();
+    let event_ids = ledger::arrival::events_with_records_of_persons(store, keys).await?;
+    for page in event_ids.chunks(EVENTS_PER_QUERY) {
+        let events: Vec<&str> = page.iter().map(String::as_str).collect();
         if divisions(store, &events).await?.values().any(|division| is_visible(division)) {
             return Ok(true);
         }

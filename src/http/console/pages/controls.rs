@@ -34,8 +34,7 @@ fn page_url(subject: PauseTarget, slug: &str) -> String {
 /// rejected login, so each click would retry the wrong password. This reads the database, because another process may poll
 /// the source and the dashboard snapshot is seconds old.
 async fn is_failing(store: &Store, slug: &str) -> Result<bool, Fault> {
-    let sql = "SELECT system FROM source_turn WHERE system = $1 AND reason <> ''";
-    Ok(!store.read(sql, &[slug.into()]).await.map_err(|error| error.fault())?.is_empty())
+    adapter::repository::polling::latest_poll_failed(store, slug).await.map_err(|error| error.fault())
 }
 
 /// Builds the control forms that the viewer may use now. `is_polled` is true for a polled source and false for a push source.

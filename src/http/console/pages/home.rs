@@ -132,7 +132,7 @@ async fn summary_cards(
         Lang::Zh => format!("{zh} {}", thousands(number)),
         Lang::En => format!("{} {en}", thousands(number)),
     };
-    let banks = super::verifications::count_pending_providers(&console.hub.store, &viewer.division).await?;
+    let banks = verification::repository::requests::count_pending_providers(&console.hub.store, &viewer.division).await?;
     // Compute this only for the earliest deadline, because workdays are counted one day at a time.
     let left = disputed.iter().min_by_key(|one| one.due_on.as_str()).map(Dispute::workdays_left);
     let work = |name: &str, number: i64, page: &str, lines: Vec<(&'static str, String)>| WorkCard {
@@ -200,10 +200,7 @@ async fn new_alerts(store: &Store, viewer: &Viewer) -> Result<Part, Error> {
     let day = |at: i64| (at + 8 * 3_600_000) / clock::DAY_MS;
     let today = day(clock::millis());
     let since = (today - DAYS + 1) * clock::DAY_MS - 8 * 3_600_000;
-    let sql = "SELECT (at + 28800000) / 86400000 AS day, COUNT(*) FROM alert WHERE at >= $1 \
-               AND ($2 = '' OR substr(division, 1, length($2)) = $2) GROUP BY (at + 28800000) / 86400000";
-    let rows = store.read(sql, &[since.into(), viewer.division.as_str().into()]).await?;
-    let counts: BTreeMap<i64, i64> = rows.iter().map(|row| (row.int(0), row.int(1))).collect();
+    let counts = versions::repository::facts::new_alerts_by_day(store, since, &viewer.division).await?;
     let highest = counts.values().copied().max().unwrap_or_default().max(1);
     let name = |number: i64| clock::iso_date(deadlines::day(number * clock::DAY_MS));
     let bars = (today - DAYS + 1..=today).map(|day| {

@@ -100,7 +100,7 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
     let guest = login.user?;
     let name = provision(store, keys, &guest).await?;
     let token =
-        session::begin(store, &name, (&login.sid, keys.seal(login.token.as_bytes()))).await.map_err(|error| error.fault())?;
+        session::begin(store, &name, &login.sid, keys.seal(login.token.as_bytes())).await.map_err(|error| error.fault())?;
     login_log::record_session(store, keys, &name, login_log::BY_PROVIDER).await?;
     Ok((token, safe_return_path(&login.page)))
 }

@@ -2,7 +2,7 @@
 
 pub(super) mod detail;
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use axum::{extract::State, response::Response};
 
@@ -31,9 +31,7 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
 async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
     let (now, today) = (clock::millis(), clock::today());
     let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
-    let sql = "SELECT partner, COUNT(*) FROM partner_key WHERE valid_to = 0 OR valid_to > $1 GROUP BY partner";
-    let keys = console.hub.store.read(sql, &[now.into()]).await.map_err(|error| error.fault())?;
-    let keys: BTreeMap<String, i64> = keys.iter().map(|row| (row.text(0), row.int(1))).collect();
+    let keys = api::repository::valid_key_counts(&console.hub.store, now).await.map_err(|error| error.fault())?;
     let row = |partner: &Partner| {
         let days_left = partner.agreements.iter().map(|one| one.days_left(today)).min();
         vec![

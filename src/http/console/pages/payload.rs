@@ -7,7 +7,8 @@
 use serde_json::Value;
 
 use super::super::{Console, i18n::Lang};
-use db::{Error, Row, sealed};
+use db::{Error, sealed};
+use dead_letters::repository::{DeadLetterBody, bodies_of_event};
 use ledger::trace::TraceStep;
 use model::{
     clock,
@@ -94,16 +95,14 @@ pub(super) async fn load_payloads(
 ) -> Result<Vec<Payload>, Error> {
     let (store, keys) = (&console.hub.store, &console.hub.keys);
     let mut payloads = Vec::new();
-    let sql = "SELECT id, stage, subscription, code, body FROM dead WHERE event_id = $1 ORDER BY place LIMIT $2";
-    for row in store.read(sql, &[event.into(), MAX_DEAD_LETTERS.into()]).await? {
-        let Some(bytes) = keys.open(&row.text(4)) else { continue };
-        payloads.extend(dead_letter_payloads(console, &row, bytes));
+    for dead_letter in bodies_of_event(store, event, MAX_DEAD_LETTERS).await? {
+        let Some(bytes) = keys.open(&dead_letter.body) else { continue };
+        payloads.extend(dead_letter_payloads(console, dead_letter, bytes));
     }
     let received = steps.iter().find(|step| step.what == "received").map(|step| step.proof.clone()).unwrap_or_default();
     let object = &if object.is_empty() { derive_object_id(console, event, steps).await? } else { object.to_owned() };
     // A duplicate's record is stored under the event that came first.
-    let sql = "SELECT event_id FROM fence WHERE object_id = $1 AND event_id = $2";
-    let is_last = !store.read(sql, &[object.as_str().into(), event.into()]).await?.is_empty();
+    let is_last = versions::repository::objects::is_latest_event_of_object(store, object, event).await?;
     let latest = latest::of(store, keys, std::slice::from_ref(object)).await?;
     let latest = latest.into_iter().filter(|latest| is_last || latest.id.as_str() == event);
     payloads.extend(latest.map(|latest| Payload {
@@ -114,9 +113,8 @@ pub(super) async fn load_payloads(
         is_event: true,
         is_complete: true,
     }));
-    let sql = "SELECT body FROM fact WHERE object_id = $1 AND event_id = $2";
-    for row in store.read(sql, &[object.as_str().into(), event.into()]).await? {
-        let bytes = sealed::json(keys, row.str(0)).ok().map(|body| past::without_history(body).to_string().into_bytes());
+    if let Some(body) = versions::repository::facts::fact_body_of_event(store, object, event).await? {
+        let bytes = sealed::json(keys, &body).ok().map(|body| past::without_history(body).to_string().into_bytes());
         payloads.extend(bytes.map(|bytes| Payload {
             side: PayloadSide::Before,
             step: received.clone(),
@@ -155,8 +153,8 @@ async fn derive_object_id(console: &Console, event: &str, steps: &[TraceStep]) -
 }
 
 /// Builds the payloads of a dead letter: its body and, if it failed in routing, the copy that each receiver would get.
-fn dead_letter_payloads(console: &Console, row: &Row, bytes: Vec<u8>) -> Vec<Payload> {
-    let [id, stage, subscription, code] = [0, 1, 2, 3].map(|column| row.text(column));
+fn dead_letter_payloads(console: &Console, dead_letter: DeadLetterBody, bytes: Vec<u8>) -> Vec<Payload> {
+    let DeadLetterBody { id, stage, subscription, code, .. } = dead_letter;
     let is_event = dead_letters::is_event(&code, &stage);
     let step = format!("dead {id}");
     let parsed = serde_json::from_slice::<Event>(&bytes).ok().filter(|_| stage == "route");

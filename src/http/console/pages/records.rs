@@ -102,8 +102,7 @@ pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -
 async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<NumberMatch>, Error> {
     let store = &console.hub.store;
     let mut found = by_number::find(store, viewer, number).await?;
-    let sql = "SELECT person_key FROM person WHERE person_key = $1";
-    if !viewer.may(Permission::Unmask) || store.read(sql, &[number.into()]).await?.is_empty() {
+    if !viewer.may(Permission::Unmask) || !identity::repository::persons::is_person_key(store, number).await? {
         return Ok(found);
     }
     let keys = keys_of(store, number).await?;

@@ -2,7 +2,7 @@
 
 pub(super) mod detail;
 
-use std::{collections::BTreeMap, ops::Range, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{extract::State, response::Response};
 
@@ -13,28 +13,14 @@ use super::super::{
     view::{Cell, Health, Page, division_name, format_timestamp, show},
 };
 use db::{Error, Store};
-use model::{
-    china::{division::range, text::mask},
-    clock,
+use model::{china::text::mask, clock};
+use verification::{
+    Subject,
+    repository::requests::{ListedRequest, count_in_division, list_with_query_counts, query_progress},
 };
-use verification::{NOT_SENT, Subject};
 
 /// Maximum number of rows that are searched and sorted.
 const MAX_ROWS: usize = 2_000;
-const PENDING_STATES: &str = "('CREATED', 'SENT', 'ACKED')";
-/// SQL condition that selects each provider's latest round of queries. After an appeal only that round counts, as in the
-/// request status.
-const NEWEST: &str =
-    "q.turn = (SELECT MAX(n.turn) FROM verification_query n WHERE n.request_no = q.request_no AND n.provider = q.provider)";
-
-/// Counts the providers that still owe an answer, overdue or not, to any open request of a division.
-pub(super) async fn count_pending_providers(store: &Store, division: &str) -> Result<i64, Error> {
-    let sql = format!(
-        "SELECT COUNT(*) FROM (SELECT DISTINCT q.provider FROM verification v JOIN verification_query q ON q.request_no = v.request_no \
-         WHERE v.state = 'OPEN' AND q.state IN {PENDING_STATES} AND ($1 = '' OR substr(v.division, 1, length($1)) = $1)) AS silent"
-    );
-    Ok(store.read(&sql, &[division.into()]).await?.first().map_or(0, |row| row.int(0)))
-}
 
 /// The combined status of one provider's queries for a request.
 #[derive(Debug, Clone, Default)]
@@ -72,28 +58,23 @@ impl ProviderStatus {
 }
 
 async fn provider_statuses(store: &Store, request: &str) -> Result<BTreeMap<String, ProviderStatus>, Error> {
-    let sql = format!(
-        "SELECT provider, state, due_at, fault, attempts, CAST(CASE WHEN q.state NOT IN ('ANSWERED', 'CANCELLED') \
-         AND EXISTS (SELECT 1 FROM mailbox m WHERE m.delivery_id = q.delivery_id AND m.size > 0) THEN 1 ELSE 0 END AS BIGINT) \
-         FROM verification_query q WHERE request_no = $1 AND {NEWEST}"
-    );
     let mut all: BTreeMap<String, ProviderStatus> = BTreeMap::new();
-    for row in store.read(&sql, &[request.into()]).await? {
-        let one = all.entry(row.text(0)).or_default();
+    for query in query_progress(store, request).await? {
+        let one = all.entry(query.provider).or_default();
         one.all += 1;
-        one.unfetched += row.int(5);
-        match row.text(1).as_str() {
-            "ANSWERED" if row.str(3).is_empty() => one.answered += 1,
+        one.unfetched += i64::from(query.is_unfetched);
+        match query.state.as_str() {
+            "ANSWERED" if query.fault.is_empty() => one.answered += 1,
             "ANSWERED" => {
                 one.answered += 1;
-                one.fault = row.text(3);
+                one.fault = query.fault;
             }
             "CREATED" | "SENT" | "ACKED" => {
                 one.waiting += 1;
-                one.tried += i64::from(row.int(4) > 0);
-                one.due_at = if one.due_at == 0 { row.int(2) } else { one.due_at.min(row.int(2)) };
+                one.tried += i64::from(query.attempts > 0);
+                one.due_at = if one.due_at == 0 { query.due_at } else { one.due_at.min(query.due_at) };
             }
-            _ => one.fault = row.text(3),
+            _ => one.fault = query.fault,
         }
     }
     Ok(all)
@@ -116,41 +97,6 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
     show(&viewer, list_page(&console, &viewer).await.map_err(|error| error.fault()))
 }
 
-/// Loads a `range` of a division's requests, each with its total, answered and overdue query counts. A query that the hub never
-/// sent is not overdue.
-async fn households(store: &Store, division: &str, range: Range<usize>) -> Result<Vec<db::Row>, Error> {
-    let sql = list_sql(division, &range);
-    store.read(&sql, &[division.into(), clock::millis().into(), NOT_SENT.to_string().into()]).await
-}
-
-/// Builds the SQL for [`households`]. Its expressions must match the indexes `verification_list` and `verification_county`.
-fn list_sql(division: &str, range: &Range<usize>) -> String {
-    // Open requests first, oldest first. Then the others, newest first.
-    let order = "ORDER BY v.state <> 'OPEN', CASE WHEN v.state = 'OPEN' THEN v.at ELSE -v.at END, v.request_no";
-    let county = if division.len() < "220101".len() { "" } else { "substr(division, 1, 6) = substr($1, 1, 6) AND" };
-    format!(
-        "SELECT v.request_no, v.members, v.division, v.state, v.at, COUNT(q.query_no), \
-         CAST(SUM(CASE WHEN q.state = 'ANSWERED' THEN 1 ELSE 0 END) AS BIGINT), \
-         CAST(SUM(CASE WHEN q.state = 'EXPIRED' AND q.fault <> $3 \
-         OR q.state IN {PENDING_STATES} AND q.attempts > 0 AND q.due_at < $2 THEN 1 ELSE 0 END) AS BIGINT) \
-         FROM (SELECT request_no, members, division, state, at FROM verification v \
-         WHERE {county} COALESCE(substr(division, 1, length($1)) = $1, FALSE) {order} LIMIT {} OFFSET {}) v \
-         LEFT JOIN verification_query q ON q.request_no = v.request_no AND {NEWEST} \
-         GROUP BY v.request_no, v.members, v.division, v.state, v.at {order}",
-        range.len(),
-        range.start
-    )
-}
-
-/// Counts a division's requests, up to `limit`.
-async fn count_requests(store: &Store, division: &str, limit: usize) -> Result<usize, Error> {
-    let sql = "SELECT COUNT(*) FROM (SELECT 1 FROM verification WHERE substr(division, 1, 6) BETWEEN substr($1, 1, 6) AND substr($2, 1, 6) \
-               AND COALESCE(division BETWEEN $1 AND $2, FALSE) LIMIT $3) AS counted";
-    let [first, last] = range(division);
-    let rows = store.read(sql, &[first.into(), last.into(), i64::try_from(limit).unwrap_or(i64::MAX).into()]).await?;
-    Ok(rows.first().map_or(0, |row| usize::try_from(row.int(0)).unwrap_or_default()))
-}
-
 fn state(lang: Lang, state: &str) -> &'static str {
     match state {
         "OPEN" => lang.t("核对中", "in progress"),
@@ -163,19 +109,19 @@ fn state(lang: Lang, state: &str) -> &'static str {
 async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     let (lang, store) = (viewer.lang, &console.hub.store);
     let params = viewer.table_params.of(0);
-    let count = count_requests(store, &viewer.division, params.count_limit()).await?;
+    let count = count_in_division(store, &viewer.division, params.count_limit()).await?;
     let is_arranged = params.column.is_some() || !params.find.is_empty();
     let row_range = if is_arranged { 0..count.min(MAX_ROWS) } else { params.row_range(count) };
-    let rows = households(store, &viewer.division, row_range).await?;
-    let row = |row: &db::Row| {
+    let rows = list_with_query_counts(store, &viewer.division, row_range, clock::millis()).await?;
+    let row = |row: &ListedRequest| {
         vec![
-            Cell::link(household(console, &row.text(1)), format!("/console/checks/{}", row.text(0))),
-            Cell::code(row.text(0)),
-            division_name(&row.text(2)).into(),
-            state(lang, row.str(3)).into(),
-            Cell::number(format!("{} / {}", row.int(6), row.int(5))),
-            Cell::error_count(row.int(7)),
-            format_timestamp(row.int(4)).into(),
+            Cell::link(household(console, &row.members), format!("/console/checks/{}", row.request_no)),
+            Cell::code(row.request_no.clone()),
+            division_name(&row.division).into(),
+            state(lang, &row.state).into(),
+            Cell::number(format!("{} / {}", row.answered, row.queries)),
+            Cell::error_count(row.overdue),
+            format_timestamp(row.at).into(),
         ]
     };
     let heads = lang.t(
@@ -222,11 +168,11 @@ mod tests {
         for (division, limit, count) in
             [("", 9, 1), ("2201", 9, 1), ("220102", 9, 1), ("220102001", 9, 0), ("2202", 9, 0), ("", 0, 0)]
         {
-            assert_eq!(count_requests(&store, division, limit).await.unwrap(), count, "{division}");
+            assert_eq!(count_in_division(&store, division, limit).await.unwrap(), count, "{division}");
         }
-        let rows = households(&store, "220102", 0..10).await.unwrap();
-        assert_eq!(state(Lang::En, rows[0].str(3)), "reported, details destroyed");
-        assert_eq!([5, 6, 7].map(|column| rows[0].int(column)), [2, 1, 1], "asked, answered, late");
+        let rows = list_with_query_counts(&store, "220102", 0..10, clock::millis()).await.unwrap();
+        assert_eq!(state(Lang::En, &rows[0].state), "reported, details destroyed");
+        assert_eq!([rows[0].queries, rows[0].answered, rows[0].overdue], [2, 1, 1], "asked, answered, late");
         let banks = provider_statuses(&store, "HD1").await.unwrap();
         assert_eq!(["ABC", "ICBC"].map(|bank| banks[bank].cell(Lang::En).text), ["no answer", "answered"]);
         // A query that the hub never sent does not count against the bank, before or after it expires.
@@ -238,22 +184,11 @@ mod tests {
             ("ANSWERED", "CH-6711", 1, 0, "correction refused"),
         ] {
             store.write(sql, &[now.into(), fault.into(), attempts.into()]).await.unwrap();
-            assert_eq!(households(&store, "220102", 0..10).await.unwrap()[0].int(7), late, "{now}");
+            assert_eq!(list_with_query_counts(&store, "220102", 0..10, clock::millis()).await.unwrap()[0].overdue, late, "{now}");
             assert_eq!(provider_statuses(&store, "HD1").await.unwrap()["ABC"].cell(Lang::En).text, shown);
         }
         // Before its deadline, an unsent query is not shown as waiting for an answer.
         let open = |tried| ProviderStatus { all: 1, waiting: 1, tried, due_at: i64::MAX, ..ProviderStatus::default() };
         assert_eq!([0, 1].map(|tried| open(tried).cell(Lang::En).text), ["not sent", "waits"]);
-    }
-
-    /// A page view must not sort the requests of all years.
-    #[tokio::test]
-    async fn list_page_is_read_in_index_order() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::scratch(dir.path()).await.unwrap();
-        for (division, index) in [("", "verification_list"), ("220102", "verification_county (<expr>=?)")] {
-            let plan = store.read(&format!("EXPLAIN QUERY PLAN {}", list_sql(division, &(0..50))), &[]).await.unwrap();
-            assert!(plan.iter().any(|step| step.str(3).ends_with(index)), "{index}");
-        }
     }
 }

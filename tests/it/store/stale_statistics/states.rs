@@ -36,7 +36,7 @@ const NO_CROSS_JOIN: &[Case] = &[
     ["routing/versions/repository/facts.rs", "SET state = 'gone', changed_at", "alert", "state=open", "0"],
     ["routing/versions/repository/facts.rs", "reason = '', changed_at", "alert", "state=closed", "0"],
     ["routing/versions/repository/facts.rs", "DISTINCT a.id", "alert fact", "state=open rule=x deleted=1", "x"],
-    ["http/console/pickup_status.rs", "delivery_id, at FROM mailbox", "mailbox", "size=1", ""],
+    ["http/console/repository/joins.rs", "delivery_id, at FROM mailbox", "mailbox", "size=1", ""],
 ];
 
 /// Statements that must not scan all rows in the state for each batch.
@@ -64,13 +64,16 @@ const BY_KEY: &[(Case, &str)] = &[
     ),
     (["services/supervision/actions.rs", "'suppressed', reason", "alert", "state=open", "k x 0"], "alert_pkey"),
     (["http/api/batch_intake.rs", "'handed over'", "partner_batch", "state=accepted", "k"], "partner_batch_pkey"),
-    (["http/console/pages/approvals.rs", "SET state = $2", "console_request", "state=open", "k x x 0"], "console_request_pkey"),
     (
-        ["http/console/pages/approvals.rs", "id = $1 AND COALESCE(state = 'open'", "console_request", "state=open", "k"],
+        ["http/console/repository/approvals.rs", "SET state = $2", "console_request", "state=open", "k x x 0"],
         "console_request_pkey",
     ),
     (
-        ["http/console/pages/approvals.rs", "decided_at > $3", "console_request", "state=approved", "k x 0"],
+        ["http/console/repository/approvals.rs", "id = $1 AND COALESCE(state = 'open'", "console_request", "state=open", "k"],
+        "console_request_pkey",
+    ),
+    (
+        ["http/console/repository/approvals.rs", "decided_at > $3", "console_request", "state=approved", "k x 0"],
         "console_request_pkey",
     ),
 ];

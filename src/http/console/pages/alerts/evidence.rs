@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::{
     Console,
@@ -13,9 +13,9 @@ use crate::{
     session::Viewer,
     view::{Health, Part, Step, format_timestamp},
 };
-use db::Row;
 use errors::Fault;
 use versions::facts::alert::REPLACED;
+use versions::repository::facts::{AlertOrigin, alert_origin, evidence_facts};
 
 const REPLACED_ZH: &str =
     "这条记录已被同一编号的新记录覆盖，不再生效。若新记录不是对它的更正，请来源系统用另一个编号重新报送这条记录。";
@@ -25,68 +25,64 @@ const REPLACED_EN: &str = "This record no longer applies, because another record
 /// Builds the timeline of an alert's evidence records with their masked values.
 pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Result<Part, Fault> {
     let (lang, store) = (viewer.lang, &console.hub.store);
-    let sql = "SELECT object_id, evidence, dataset, system, event_id, at FROM alert WHERE id = $1";
-    let found = store.read(sql, &[id.into()]).await.map_err(|error| error.fault())?;
-    let Some(row) = found.first() else { return Err(not_found()) };
-    let mut objects = vec![json!([row.text(0)])];
-    let references: Value = serde_json::from_str(row.str(1)).unwrap_or_default();
+    let alert = alert_origin(store, id).await.map_err(|error| error.fault())?.ok_or_else(not_found)?;
+    let mut objects = vec![alert.object_id.clone()];
+    let references: Value = serde_json::from_str(&alert.evidence).unwrap_or_default();
     let replaced = references[REPLACED].as_str();
     for reference in references.as_array().into_iter().flatten() {
         let text = |name: &str| reference[name].as_str().unwrap_or_default();
-        let names = console.hub.objects(text("system"), text("dataset"), text("subject"));
-        objects.extend(names.iter().map(|object| json!([object])));
+        objects.extend(console.hub.objects(text("system"), text("dataset"), text("subject")));
     }
-    let sql = "SELECT object_id, dataset, system, event_id, body, at, deleted, deleted_on FROM fact \
-               WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-    let facts = store.read(sql, &[Value::Array(objects).to_string().into()]).await.map_err(|error| error.fault())?;
-    let events: Vec<&str> = facts.iter().map(|fact| fact.str(3)).chain([row.str(4)]).chain(replaced).collect();
+    let facts = evidence_facts(store, &objects).await.map_err(|error| error.fault())?;
+    let events: Vec<&str> =
+        facts.iter().map(|fact| fact.event_id.as_str()).chain([alert.event_id.as_str()]).chain(replaced).collect();
     let event_divisions = divisions(store, &events).await.map_err(|error| error.fault())?;
     let sees = |event: &str| viewer.sees(event_divisions.get(event).map_or("", String::as_str));
     let mut steps: BTreeMap<(String, String), Step> = BTreeMap::new();
     for fact in &facts {
-        let (dataset, event) = (fact.text(1), fact.text(3));
+        let (dataset, event) = (&fact.dataset, &fact.event_id);
         let body: Value =
-            console.hub.keys.open(&fact.text(4)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        let at = day(&body).unwrap_or_else(|| format_timestamp(fact.int(5)).get(..10).unwrap_or_default().to_owned());
-        let hit = fact.text(0) == row.text(0);
+            console.hub.keys.open(&fact.body).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+        let at = day(&body).unwrap_or_else(|| format_timestamp(fact.at).get(..10).unwrap_or_default().to_owned());
+        let hit = fact.object_id == alert.object_id;
         let step = Step {
             at: at.clone(),
-            what: format!("{} · {}", console.system(lang, &fact.text(2)), console.dataset(lang, &dataset)),
+            what: format!("{} · {}", console.system(lang, &fact.system), console.dataset(lang, dataset)),
             health: if hit { Health::Bad } else { Health::Healthy },
             lines: with_deletion_notice(
                 lang,
-                fact_lines(console, lang, &dataset, &body),
-                (fact.int(6) != 0).then_some(fact.str(7)),
+                fact_lines(console, lang, dataset, &body),
+                fact.is_deleted.then_some(fact.deleted_on.as_str()),
             ),
             proof: String::new(),
             bodies: Vec::new(),
-            href: format!("/console/records/{event}?object={}", fact.text(0)),
+            href: format!("/console/records/{event}?object={}", fact.object_id),
         };
-        steps.insert((at, fact.text(0)), restrict_to_division(lang, step, sees(&event)));
+        steps.insert((at, fact.object_id.clone()), restrict_to_division(lang, step, sees(event)));
     }
     // The rules store no facts for some records. In that case, only link to the record.
-    if !steps.keys().any(|(_, object)| *object == row.text(0)) && replaced != Some(row.str(4)) {
-        let step = version(console, lang, row, row.str(4));
-        steps.insert((step.at.clone(), row.text(0)), restrict_to_division(lang, step, sees(row.str(4))));
+    if !steps.keys().any(|(_, object)| *object == alert.object_id) && replaced != Some(alert.event_id.as_str()) {
+        let step = version(console, lang, &alert, &alert.event_id);
+        steps.insert((step.at.clone(), alert.object_id.clone()), restrict_to_division(lang, step, sees(&alert.event_id)));
     }
     if let Some(event) = replaced {
         let lines = vec![lang.t(REPLACED_ZH, REPLACED_EN).to_owned()];
-        let step = Step { at: lang.t("此前", "before").to_owned(), lines, ..version(console, lang, row, event) };
+        let step = Step { at: lang.t("此前", "before").to_owned(), lines, ..version(console, lang, &alert, event) };
         steps.insert(Default::default(), restrict_to_division(lang, step, sees(event)));
     }
     Ok(Part::Steps { caption: lang.t("为什么预警", "Evidence").to_owned(), steps: steps.into_values().collect() })
 }
 
 /// Builds a timeline step that links to one version of the alert's record and shows none of its values.
-fn version(console: &Console, lang: Lang, alert: &Row, event: &str) -> Step {
+fn version(console: &Console, lang: Lang, alert: &AlertOrigin, event: &str) -> Step {
     Step {
-        at: format_timestamp(alert.int(5)).get(..10).unwrap_or_default().to_owned(),
-        what: format!("{} · {}", console.system(lang, alert.str(3)), console.dataset(lang, alert.str(2))),
+        at: format_timestamp(alert.at).get(..10).unwrap_or_default().to_owned(),
+        what: format!("{} · {}", console.system(lang, &alert.system), console.dataset(lang, &alert.dataset)),
         health: Health::Bad,
         lines: Vec::new(),
         proof: String::new(),
         bodies: Vec::new(),
-        href: format!("/console/records/{event}?object={}", alert.str(0)),
+        href: format!("/console/records/{event}?object={}", alert.object_id),
     }
 }
 
@@ -154,6 +150,8 @@ fn fact_lines(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     /// A cancelled cremation must not look like proof of a death.

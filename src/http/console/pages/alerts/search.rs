@@ -77,14 +77,14 @@ pub(super) async fn select_alerts(
 async fn search_filters(console: &Console, lang: Lang, term: &str) -> Result<SearchMatches, db::Error> {
     let lower = normalize_input(term).to_lowercase();
     let has = |text: &str| normalize_input(text).to_lowercase().contains(&lower);
-    let accounts = console.hub.store.read("SELECT name FROM console_user", &[]).await?;
+    let accounts = crate::repository::accounts::names(&console.hub.store).await?;
     let is_day = lower.len() >= "2017".len() && lower.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');
     let severities = SEVERITIES.iter().filter(|severity| has(&self::localized_term(lang, severity)));
     Ok(SearchMatches {
         rules: console.rules_matching(lang, &has),
         severities: severities.map(|severity| (*severity).to_owned()).collect(),
         divisions: divisions_matching(term),
-        officers: accounts.iter().map(|row| row.text(0)).filter(|name| has(name)).collect(),
+        officers: accounts.into_iter().filter(|name| has(name)).collect(),
         due: if is_day { lower.clone() } else { String::new() },
         amount: amount(&lower),
     })

@@ -8,7 +8,8 @@ use super::super::super::{
     tables::MAX_EXPORT_ROWS,
 };
 use db::Store;
-use ledger::Kind;
+pub(super) use ledger::repository::chains::AuditRow;
+use ledger::repository::chains::{AuditQuery, AuditWindow};
 use model::{china::date, clock};
 use runtime::agreement_audit;
 
@@ -51,11 +52,6 @@ impl AuditFilter {
     }
 }
 
-/// SQL condition that matches one of the [`patterns`]. It uses `lower` because `LIKE` is case-sensitive on PostgreSQL but not
-/// on SQLite.
-const OFFICER_CONDITION: &str = "($1 = '' OR lower(body) LIKE lower($1) ESCAPE '!' OR lower(body) LIKE lower($2) ESCAPE '!' \
-     OR lower(body) LIKE lower($3) ESCAPE '!')";
-
 /// Builds the `LIKE` patterns that match an officer's entries. They are empty if `name` is empty.
 fn patterns(name: &str) -> [String; 3] {
     // No account name contains these characters. Replace them, because removing them could leave an empty name that matches
@@ -74,17 +70,6 @@ async fn last_seq_before(store: &Store, chain: &str, at: i64) -> Result<i64, db:
     Ok(ledger::page::first_since(store, chain, at).await? - 1)
 }
 
-/// A ledger row as the audit log page shows it.
-pub(super) struct AuditRow {
-    pub(super) at: i64,
-    pub(super) event_id: String,
-    pub(super) kind: String,
-    pub(super) system: String,
-    pub(super) body: String,
-    /// The row's reference, as `chain#seq`.
-    pub(super) proof: String,
-}
-
 /// Loads the newest filtered rows for one table: 0 for accesses, 1 for decisions, 2 for logins, 3 for agreements. Returns the
 /// requested page and the total count, or all rows without a count if the table is sorted, searched or exported.
 pub(super) async fn rows(
@@ -95,45 +80,31 @@ pub(super) async fn rows(
 ) -> Result<(Vec<AuditRow>, Option<usize>), db::Error> {
     let params = viewer.table_params.of(table);
     let limit = if params.is_export { MAX_EXPORT_ROWS } else { MAX_ROWS_PER_CHAIN };
-    // `Continued` entries describe the chain itself, and are checked by the verification.
-    let all = format!("kind <> '{}'", Kind::Continued.as_str());
-    let is_seen = format!("kind = '{}'", Kind::Seen.as_str());
-    let newest = |chain: &str, kinds: &str, (from, to): (i64, i64)| {
-        format!(
-            "SELECT * FROM (SELECT at, kind, event_id, body, chain, seq, system FROM ledger WHERE chain = '{chain}' \
-             AND seq > {from} AND seq <= {to} AND {kinds} AND {OFFICER_CONDITION} ORDER BY seq DESC LIMIT {limit}) AS of_{chain}"
-        )
-    };
-    let is_access = format!("chain IN ('{CHAIN}', '{}') AND {is_seen}", disputes::CHAIN);
-    let wanted = if table == 0 { is_access } else { format!("NOT ({is_access})") };
-    let parts = match table {
+    let window = |chain, range: (i64, i64)| AuditWindow { chain, after: range.0, up_to: range.1, only_accesses: false };
+    let windows = match table {
         // `dispute show --plain` logs its access in the dispute chain.
-        0 => [newest(CHAIN, &all, filter.console), newest(disputes::CHAIN, &is_seen, filter.disputes)].join(" UNION ALL "),
-        1 => [newest(CHAIN, &all, filter.console), newest("operator", &all, filter.operator)].join(" UNION ALL "),
-        2 => newest(login_log::CHAIN, &all, filter.logins),
-        _ => newest(agreement_audit::CHAIN, &all, filter.agreements),
+        0 => vec![window(CHAIN, filter.console), AuditWindow { only_accesses: true, ..window(disputes::CHAIN, filter.disputes) }],
+        1 => vec![window(CHAIN, filter.console), window("operator", filter.operator)],
+        2 => vec![window(login_log::CHAIN, filter.logins)],
+        _ => vec![window(agreement_audit::CHAIN, filter.agreements)],
     };
-    let (log, by) = (format!("FROM ({parts}) AS log WHERE {wanted}"), filter.by.each_ref().map(|text| text.as_str().into()));
-    let count = store.read(&format!("SELECT COUNT(*) {log}"), &by).await?.first().map_or(0, |row| row.int(0));
-    let count = usize::try_from(count).unwrap_or_default();
+    let query = AuditQuery {
+        windows,
+        access_chains: [CHAIN, disputes::CHAIN],
+        wants_accesses: table == 0,
+        officer_patterns: &filter.by,
+        limit,
+    };
+    let count = query.count(store).await?;
     let needs_all = params.column.is_some() || !params.find.is_empty() || params.is_export;
     let (range, total) = if needs_all { (0..count, None) } else { (params.row_range(count), Some(count)) };
-    let sql = format!(
-        "SELECT at, kind, event_id, body, chain, seq, system {log} ORDER BY at DESC, seq DESC LIMIT {} OFFSET {}",
-        range.len(),
-        range.start
-    );
-    let written = |row: &db::Row| {
-        let [kind, event_id, body, chain, system] = [1, 2, 3, 4, 6].map(|column| row.text(column));
-        AuditRow { at: row.int(0), kind, system, event_id, body, proof: format!("{chain}#{}", row.int(5)) }
-    };
-    Ok((store.read(&sql, &by).await?.iter().map(written).collect(), total))
+    Ok((query.page(store, range).await?, total))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ledger::{actor::operator_entry, chain::append_shared};
+    use ledger::{Kind, actor::operator_entry, chain::append_shared, repository::chains::OFFICER_CONDITION};
     use settings::keys::Keys;
 
     /// The access that `dispute show --plain` logs must appear in the access table.

@@ -15,9 +15,11 @@ use super::super::{
     record_trace::name,
     reviews::{display_value, field},
 };
-use db::{Row, Store};
+use crate::repository::joins;
+use db::Store;
 use identity::stewardship::citizen::CitizenReport;
 use model::clock;
+use versions::repository::facts::{CitizenFact, newest_facts_of_persons};
 
 /// Maximum number of rows per section.
 const MAX_ROWS: i64 = 200;
@@ -52,14 +54,9 @@ pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &Citiz
 
 /// Loads a person's latest facts, newest first. The limit is shared evenly between datasets, so that years of payments do not
 /// crowd out the case they belong to.
-async fn facts(store: &Store, keys: &str) -> Result<Vec<Row>, db::Error> {
-    let sql = "SELECT object_id, dataset, system, event_id, body, at, division FROM (SELECT own.*, \
-               ROW_NUMBER() OVER (PARTITION BY dataset ORDER BY at DESC, object_id) AS nth FROM \
-               (SELECT DISTINCT f.object_id, f.dataset, f.system, f.event_id, f.body, f.at, f.division FROM fact_link l \
-               JOIN fact f ON f.object_id = l.object_id WHERE l.kind = 'person' AND l.gone = 0 AND f.deleted = 0 \
-               AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC, object_id LIMIT $2";
-    let mut facts = store.read(sql, &[keys.into(), MAX_ROWS.into()]).await?;
-    facts.sort_by_key(|fact| std::cmp::Reverse(fact.int(5)));
+async fn facts(store: &Store, keys: &str) -> Result<Vec<CitizenFact>, db::Error> {
+    let mut facts = newest_facts_of_persons(store, keys, MAX_ROWS).await?;
+    facts.sort_by_key(|fact| std::cmp::Reverse(fact.at));
     Ok(facts)
 }
 
@@ -68,12 +65,12 @@ pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, key
     let lang = viewer.lang;
     let facts = facts(&console.hub.store, keys).await?;
     let rows = facts.iter().map(|fact| {
-        let (dataset, event) = (fact.text(1), fact.text(3));
+        let (dataset, event) = (&fact.dataset, &fact.event_id);
         let (plain, record) =
-            record_access(viewer, fact.str(6), plain, format!("/console/records/{event}?object={}", fact.text(0)));
+            record_access(viewer, &fact.division, plain, format!("/console/records/{event}?object={}", fact.object_id));
         let schema = console.hub.registry.latest(&dataset.as_str().into());
         let body: Value =
-            console.hub.keys.open(&fact.text(4)).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+            console.hub.keys.open(&fact.body).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
         let mut lines = Vec::new();
         leaves(&body, "", &mut |pointer, value| {
             let definition = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer && field.leaf));
@@ -82,7 +79,7 @@ pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, key
                 if plain { masked::open(lang, &definition.kind, value) } else { masked::value(lang, schema, pointer, value) };
             lines.push(format!("{} {shown}", name(lang, schema, pointer)));
         });
-        vec![console.dataset(lang, &dataset).into(), lines.join("；").into(), console.system(lang, &fact.text(2)).into(), record]
+        vec![console.dataset(lang, dataset).into(), lines.join("；").into(), console.system(lang, &fact.system).into(), record]
     });
     let heads = [lang.t("业务", "what"), lang.t("内容", "says"), lang.t("来源系统", "system"), lang.t("数据记录", "record")];
     let none = lang.t("没有救助、福利或发放记录。", "There are no assistance, welfare or payment records.");
@@ -135,13 +132,10 @@ pub(super) async fn disclosures(console: &Console, lang: Lang, page: Page, citiz
 
 /// Adds the table of users who opened the person's file or unmasked the person's records.
 pub(super) async fn access_history(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, db::Error> {
-    let sql = "SELECT at, body, chain, seq FROM ledger WHERE kind = 'seen' AND event_id IN \
-               (SELECT value ->> 0 FROM {rows} UNION SELECT event_id FROM person_event \
-               WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY at DESC LIMIT $2";
-    let rows = console.hub.store.read(sql, &[keys.into(), MAX_ROWS.into()]).await?;
-    let rows = rows.iter().map(|row| {
-        let proof = console.proof(lang, &format!("{}#{}", row.str(2), row.int(3)));
-        super::super::audit_log::access_row(lang, row.int(0), row.str(1), &proof)
+    let accesses = joins::accesses_to_persons(&console.hub.store, keys, MAX_ROWS).await?;
+    let rows = accesses.iter().map(|access| {
+        let proof = console.proof(lang, &format!("{}#{}", access.chain, access.seq));
+        super::super::audit_log::access_row(lang, access.at, &access.body, &proof)
     });
     let heads = super::super::audit_log::access_headings(lang);
     let none = lang.t("没有人查阅过该人员的信息。", "Nobody has accessed this person's data.");
@@ -149,16 +143,14 @@ pub(super) async fn access_history(console: &Console, lang: Lang, page: Page, ke
 }
 
 pub(super) async fn corrections(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, db::Error> {
-    let sql = "SELECT id, system, dataset, pointer, state, due_on FROM dispute WHERE event_id IN \
-               (SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY opened_at DESC LIMIT $2";
-    let rows = console.hub.store.read(sql, &[keys.into(), MAX_ROWS.into()]).await?;
-    let rows = rows.iter().map(|row| {
-        let schema = console.hub.registry.latest(&row.text(2).as_str().into());
+    let disputes = joins::disputes_of_persons(&console.hub.store, keys, MAX_ROWS).await?;
+    let rows = disputes.iter().map(|dispute| {
+        let schema = console.hub.registry.latest(&dispute.dataset.as_str().into());
         vec![
-            Cell::link(name(lang, schema, &row.text(3)), format!("/console/disputes/{}", row.text(0))),
-            console.system(lang, &row.text(1)).into(),
-            localized_term(lang, &row.text(4)).into(),
-            row.text(5).into(),
+            Cell::link(name(lang, schema, &dispute.pointer), format!("/console/disputes/{}", dispute.id)),
+            console.system(lang, &dispute.system).into(),
+            localized_term(lang, &dispute.state).into(),
+            dispute.due_on.clone().into(),
         ]
     });
     let heads = [lang.t("字段", "field"), lang.t("来源系统", "system"), lang.t("状态", "state"), lang.t("期限", "until")];
@@ -196,7 +188,7 @@ mod tests {
             .write("INSERT INTO fact_link (object_id, kind, value) SELECT object_id, 'person', 'her' FROM fact", &[])
             .await
             .unwrap();
-        let shown: Vec<i64> = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.int(5)).collect();
+        let shown: Vec<i64> = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.at).collect();
         assert_eq!(shown, (542 - MAX_ROWS..541).rev().chain([0]).collect::<Vec<_>>());
     }
 
@@ -211,7 +203,7 @@ mod tests {
         store.write(insert, &[rows]).await.unwrap();
         let named = "INSERT INTO fact_link (object_id, kind, value) SELECT object_id, 'person', 'her' FROM fact";
         store.write(named, &[]).await.unwrap();
-        let shown: String = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.text(0)).collect();
+        let shown: String = facts(&store, r#"[["her"]]"#).await.unwrap().iter().map(|fact| fact.object_id.as_str()).collect();
         assert_eq!(shown, "abc");
     }
 }

@@ -227,15 +227,12 @@ fn submission_history(lang: Lang, page: Page, sent: &[MinistrySubmission]) -> Pa
 
 /// Describes how many of the submitted reports the ministry has fetched, and how many are waiting.
 async fn pickup_summary(console: &Console, lang: Lang, event: &str, stem: &str) -> Result<String, db::Error> {
-    let sql = "SELECT r.event_id FROM disaster_report r \
-               WHERE r.status = 'REPORTED' AND substr(r.division, 1, length($2)) = $2 AND r.event_no IN \
-               (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1)";
-    let rows = console.hub.store.read(sql, &[event.into(), stem.into()]).await?;
+    let event_ids = disaster::reported_event_ids(&console.hub.store, event, stem).await?;
     let delivery = |line: &LedgerRow| {
         let body = line.body_json();
         (body["purpose"] == PURPOSE).then(|| body["delivery"].as_str().unwrap_or_default().to_owned())
     };
-    let lines = line::of(&console.hub.store, rows.iter().map(|row| row.text(0))).await?;
+    let lines = line::of(&console.hub.store, event_ids.iter()).await?;
     let deliveries: BTreeSet<String> = lines.iter().filter(|line| line.is(Kind::Delivered)).filter_map(delivery).collect();
     let unfetched = pickup_status::unfetched(&console.hub.store, deliveries.iter().map(String::as_str)).await?.len();
     let count = |number: usize| thousands(i64::try_from(number).unwrap_or(i64::MAX));

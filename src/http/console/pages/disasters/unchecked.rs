@@ -2,7 +2,7 @@
 
 use super::names::entry;
 use crate::i18n::Lang;
-use db::{Error, Row, Store};
+use db::{Error, Store};
 use disaster::{level, stem};
 use model::clock;
 
@@ -25,13 +25,14 @@ pub(crate) async fn unchecked(store: &Store, lang: Lang, office: &str) -> Result
         3 => "ENTERED",
         _ => return Ok(Vec::new()),
     };
-    let sql = "SELECT event_no, MIN(hazard), COUNT(*) FROM disaster_report \
-               WHERE COALESCE(status IN ('ENTERED', 'COUNTY_CHECKED', 'PREF_CHECKED'), FALSE) AND status = $1 AND as_of >= $2 \
-               AND substr(division, 1, length($3)) = $3 GROUP BY event_no ORDER BY event_no";
     let since = clock::millis() - DAYS * clock::DAY_MS;
-    let rows = store.read(sql, &[status.into(), since.into(), stem(office).into()]).await?;
-    let one = |row: &Row| Unchecked { event: row.text(0), hazard: entry(lang, "hazard_codes", row.str(1)), reports: row.int(2) };
-    Ok(rows.iter().map(one).collect())
+    let counts = disaster::unchecked_report_counts(store, status, since, stem(office)).await?;
+    let one = |count: disaster::UncheckedReports| Unchecked {
+        event: count.event_no,
+        hazard: entry(lang, "hazard_codes", &count.hazard),
+        reports: count.reports,
+    };
+    Ok(counts.into_iter().map(one).collect())
 }
 
 #[cfg(test)]

@@ -90,10 +90,8 @@ fn review_due_date(opened_at: i64) -> String {
 
 /// Counts the open identity review tasks due on or before the date `by`. They are grouped by their opening day in China time.
 pub(super) async fn reviews_due(store: &Store, division: &str, by: &str) -> Result<i64, Error> {
-    let sql = "SELECT MIN(opened_at), COUNT(*) FROM review_item WHERE state = 'open' AND substr(division, 1, length($1)) = $1 \
-               GROUP BY (opened_at + 28800000) / 86400000";
-    let days = store.read(sql, &[division.into()]).await?;
-    Ok(days.iter().filter(|day| review_due_date(day.int(0)).as_str() <= by).map(|day| day.int(1)).sum())
+    let days = identity::repository::reviews::open_reviews_by_day(store, division).await?;
+    Ok(days.iter().filter(|day| review_due_date(day.first_opened_at).as_str() <= by).map(|day| day.count).sum())
 }
 
 pub(super) async fn reviews(console: &Console, viewer: &Viewer) -> Result<Vec<ToDo>, Error> {

@@ -77,8 +77,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, partner: &Partner) -> R
 
 /// Adds the partner's rate limits and mailbox usage.
 async fn quota(console: &Console, lang: Lang, page: Page, partner: &Partner) -> Result<Page, db::Error> {
-    let sql = "SELECT cursor - acknowledged FROM mailbox_head WHERE partner = $1";
-    let waiting = console.hub.store.read(sql, &[partner.slug.as_str().into()]).await?.first().map_or(0, |row| row.int(0));
+    let waiting = dispatcher::repository::mailbox::count_waiting(&console.hub.store, &partner.slug).await?;
     let capacity = match &partner.transport {
         Transport::Mailbox(mailbox) => thousands(mailbox.capacity.into()),
         _ => "–".to_owned(),

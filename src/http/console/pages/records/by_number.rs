@@ -8,24 +8,6 @@ use crate::{
 };
 use db::{Error, Store};
 
-/// SQL that finds a verification request by its own number, a provider query number or a report number.
-const VERIFICATION: &str = "SELECT request_no, division FROM verification WHERE request_no IN (SELECT CAST($1 AS TEXT) \
-     UNION SELECT request_no FROM verification_query WHERE query_no = $1 \
-     UNION SELECT request_no FROM verification_report WHERE request_no = $2 AND report_no = $1)";
-
-/// The other lookups, each as [Chinese label, English label, URL section, SQL]. The SQL returns the rest of the URL, the
-/// owning division and a second division that may see the item.
-const OTHERS: [[&str; 4]; 3] = [
-    ["监管预警", "alert", "alerts", "SELECT id, division, handed FROM alert WHERE id = $1"],
-    ["数据更正", "dispute", "disputes", "SELECT id, division, division FROM dispute WHERE id = $1"],
-    [
-        "灾情报告",
-        "disaster report",
-        "disasters",
-        "SELECT event_no || '/' || report_key, division, division FROM disaster_report WHERE report_key = $1",
-    ],
-];
-
 /// A search result that links to an item's page.
 #[derive(Debug)]
 pub(super) struct NumberMatch {
@@ -50,21 +32,28 @@ impl NumberMatch {
 pub(super) async fn find(store: &Store, viewer: &Viewer, number: &str) -> Result<Vec<NumberMatch>, Error> {
     let (lang, mut found) = (viewer.lang, Vec::new());
     let request = number.rsplit_once("-R").map_or(number, |(request, _)| request);
-    for row in store.read(VERIFICATION, &[number.into(), request.into()]).await? {
-        if viewer.sees(row.str(1)) {
-            let kind = lang.t("家庭经济状况核对", "verification");
-            found.push(NumberMatch { kind, division: row.text(1), href: format!("/console/checks/{}", row.str(0)) });
+    for request in verification::repository::requests::find_by_any_number(store, number, request).await? {
+        if viewer.sees(&request.division) {
+            let (kind, href) = (lang.t("家庭经济状况核对", "verification"), format!("/console/checks/{}", request.request_no));
+            found.push(NumberMatch { kind, division: request.division, href });
         }
     }
-    for [zh, en, list, sql] in OTHERS {
-        for row in store.read(sql, &[number.into()]).await? {
-            if viewer.sees(row.str(1)) || viewer.sees(row.str(2)) {
-                found.push(NumberMatch {
-                    kind: lang.t(zh, en),
-                    division: row.text(1),
-                    href: format!("/console/{list}/{}", row.str(0)),
-                });
-            }
+    if let Some(alert) = versions::repository::facts::alert_divisions(store, number).await?
+        && (viewer.sees(&alert.division) || viewer.sees(&alert.delegated_to))
+    {
+        let href = format!("/console/alerts/{}", alert.id);
+        found.push(NumberMatch { kind: lang.t("监管预警", "alert"), division: alert.division, href });
+    }
+    if let Some(division) = disputes::division_of_dispute(store, number).await?
+        && viewer.sees(&division)
+    {
+        found
+            .push(NumberMatch { kind: lang.t("数据更正", "dispute"), division, href: format!("/console/disputes/{number}") });
+    }
+    for report in disaster::report_locations(store, number).await? {
+        if viewer.sees(&report.division) {
+            let href = format!("/console/disasters/{}", report.path);
+            found.push(NumberMatch { kind: lang.t("灾情报告", "disaster report"), division: report.division, href });
         }
     }
     let event = disaster::merge_target(store, number).await?;

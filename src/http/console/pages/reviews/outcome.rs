@@ -13,9 +13,8 @@ use db::{Error, Store};
 /// Returns a cell with the manual decision on the review task `id`, linked to the resulting merge. Returns `None` if the
 /// ledger has no such decision.
 pub(super) async fn outcome_cell(store: &Store, lang: Lang, [id, event, decision]: [&str; 3]) -> Result<Option<Cell>, Error> {
-    let sql = "SELECT body FROM ledger WHERE event_id = $1 AND kind = 'decided' ORDER BY at DESC, seq DESC";
-    let rows = store.read(sql, &[event.into()]).await?;
-    let mut bodies = rows.iter().filter_map(|row| serde_json::from_str::<Value>(row.str(0)).ok());
+    let decisions = ledger::repository::chains::decision_bodies(store, event).await?;
+    let mut bodies = decisions.iter().filter_map(|body| serde_json::from_str::<Value>(body).ok());
     let Some(body) = bodies.find(|body| body["review"] == id && body["decision"] == decision) else { return Ok(None) };
     let label = review_entry_label(lang, decision, &body);
     Ok(Some(match body["change"].as_str() {

@@ -26,14 +26,13 @@ use model::{
     agreements::partner::{Partner, Transport, Unreachable},
     clock,
 };
+use verification::repository::requests::{RequestOverview, request_overview};
 use verification::{outstanding, providers::ProviderConfig, report};
 
 /// Loads a verification request if the viewer may see its division.
-async fn load_visible(console: &Console, viewer: &Viewer, request: &str) -> Result<db::Row, Fault> {
-    let sql = "SELECT division, members, at, as_of, state FROM verification WHERE request_no = $1";
-    let mut rows = console.hub.store.read(sql, &[request.into()]).await.map_err(|error| error.fault())?;
-    let row = rows.pop().ok_or_else(not_found)?;
-    if viewer.sees(&row.text(0)) { Ok(row) } else { Err(not_found()) }
+async fn load_visible(console: &Console, viewer: &Viewer, request: &str) -> Result<RequestOverview, Fault> {
+    let found = request_overview(&console.hub.store, request).await.map_err(|error| error.fault())?;
+    found.filter(|overview| viewer.sees(&overview.division)).ok_or_else(not_found)
 }
 
 /// Handles `GET /console/checks/{request}`: shows one verification.
@@ -111,22 +110,22 @@ fn obstacle(lang: Lang, one: &ProviderStatus) -> String {
 }
 
 async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Result<Page, Fault> {
-    let (lang, row) = (viewer.lang, load_visible(console, viewer, request).await?);
+    let (lang, overview) = (viewer.lang, load_visible(console, viewer, request).await?);
     let statuses = statuses_with_access(&console.hub.store, console.hub.agreements.partners(), request)
         .await
         .map_err(|error| error.fault())?;
     let mut page = Page::new(lang.t("家庭经济状况核对", "Verification of a household")).pairs(
         lang.t("概要", "Summary"),
         [
-            (lang.t("家庭", "Household"), household(console, &row.text(1)).into()),
+            (lang.t("家庭", "Household"), household(console, &overview.members).into()),
             (lang.t("申请编号", "Request"), Cell::code(request)),
-            (lang.t("状态", "State"), state(lang, row.str(4)).into()),
-            (lang.t("行政区划", "Division"), division_name(&row.text(0)).into()),
-            (lang.t("核对基准日", "As of"), row.text(3).into()),
-            (lang.t("申请时间", "Requested at"), format_timestamp(row.int(2)).into()),
+            (lang.t("状态", "State"), state(lang, &overview.state).into()),
+            (lang.t("行政区划", "Division"), division_name(&overview.division).into()),
+            (lang.t("核对基准日", "As of"), overview.as_of.clone().into()),
+            (lang.t("申请时间", "Requested at"), format_timestamp(overview.at).into()),
         ],
     );
-    let is_refused = row.str(4) == "REFUSED";
+    let is_refused = overview.state == "REFUSED";
     if is_refused && let Some(reason) = refusal(&console.hub.store, lang, request).await {
         page = page.note("bad", reason);
     }
