@@ -41,5 +41,5 @@ pub(super) fn pair(task: &repository::OpenTask) -> Option<[&str; 2]> {
     let is_equal = |field: &Value| field["field"] == "id_number" && field["level"] == "equal";
     let was_scored_equal =
         || serde_json::from_str::<Vec<Value>>(task.fields.as_str()).is_ok_and(|fields| fields.iter().any(is_equal));
-    (task.reason == OTHER_NAME || was_scored_equal()).then(|| [task.person_key.as_str(), task.other_key.as_str()])
+    (task.reason == OTHER_NAME || was_scored_equal()).then_some([task.person_key.as_str(), task.other_key.as_str()])
 }
