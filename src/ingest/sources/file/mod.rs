@@ -5,7 +5,7 @@
 //! 1. It settles, is hashed, and is verified as a whole.
 //! 2. Its rows are read in batches until the position says `read`. Small files share a batch.
 //! 3. It is recorded in `file_seen` and moved to `.done/`. If several objects read it, such as a workbook with several sheets,
-//! the last of them moves it.
+//!    the last of them moves it.
 //!
 //! Each step is idempotent. After a crash, rows are read again with the same origin, and the steps after the stored position are
 //! repeated.
