@@ -31,7 +31,6 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
 }
 
 /// Returns the Chinese label of a decision that is identified by its name alone.
-#[expect(clippy::too_many_lines, reason = "a lookup table with one line for each decision")]
 fn chinese_label(what: &str) -> Option<&'static str> {
     Some(match what {
         "taken" => "接办预警",
