@@ -64,7 +64,7 @@ fn fetches(partner: &Partner) -> bool {
 async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Finding>, Error> {
     let rows = sources::repository::loads::key_set_uses(store, system).await?;
     let has_successor = |last: i64| names.iter().any(|name| !rows.iter().any(|row| row.name == *name && row.first_at <= last));
-    let former = rows.iter().filter(|row| !names.iter().any(|name| *name == row.name));
+    let former = rows.iter().filter(|row| !names.contains(&row.name));
     let findings = former.filter(|row| row.last_at > clock::millis() - REPORT_FOR_MS && has_successor(row.last_at)).map(|row| {
         let name = &row.name;
         let message = format!(

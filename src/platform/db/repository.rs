@@ -115,7 +115,7 @@ pub async fn lease_upgrade_step(store: &Store, name: &str, owner: &str, length: 
          WHERE upgrade_step.done_at IS NULL \
          AND (upgrade_step.owner = $2 OR upgrade_step.leased_until - {now} NOT BETWEEN 0 AND 2 * $3)"
     );
-    let millis = i64::try_from(length.as_millis()).unwrap_or(i64::from(i32::MAX));
+    let millis = i64::from(u32::try_from(length.as_millis()).unwrap_or(u32::MAX));
     Ok(store.write(&sql, &[name.into(), owner.into(), millis.into()]).await? == 1)
 }
 
