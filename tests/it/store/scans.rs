@@ -14,33 +14,13 @@ mod postgres;
 const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill console_session console_user control dataschema_prefix dead_tally disaster_merge \
      full_load handed_over held hourly identity_key_check identity_late identity_turn lake_table latest_past ledger_head ledger_part ledger_root \
      login_refused mailbox_head owed partner_endpoint partner_file partner_key position process queue_depth refused_tally reread restored source_columns source_turn \
-     stored_ids_until subject_scheme tally tally_past unit_population unrouted verification_appeal written_off";
+     stored_ids_until subject_scheme tally tally_past unit_population unrouted upgrade_step verification_appeal written_off";
 
-/// Files below `src`, with the tables that they may scan.
-const ALLOWED_SCANS: &[(&str, &str)] = &[
-    // Complete lists and totals, on request.
-    ("services/disputes/list.rs", "dispute"),
-    ("services/disaster/report.rs", "disaster_report"),
-    ("services/community/list.rs", "service_matter"),
-    ("cli/bundle.rs", "dead"),
-    ("delivery/lake/missing.rs", "lake_batch"),
-    ("routing/versions/facts/alert.rs", "alert"),
-    // Ledger verification.
-    ("routing/ledger/verify.rs", "ledger_checkpoint receipt"),
-    // For a database that has no tally yet.
-    ("routing/ledger/books/counts.rs", "arrival"),
-    // The temporary database of a dry run or conformance test.
-    ("cli/partner/conformance.rs", "verification_query"),
-    ("identity/index/dry_run.rs", "source_record"),
-    // Statement prefixes to which a condition is appended.
-    ("services/settlement/processing/clearing.rs", "aid_statement"),
-    ("services/settlement/processing/reverse.rs", "aid_visit"),
-    ("http/api/v1/batches.rs", "partner_batch"),
-    ("http/api/v1/deliveries.rs", "receipt"),
-];
+/// Statements, each named by a fragment, with the tables that they may scan.
+const ALLOWED_SCANS: &[(&str, &str)] = &[];
 
-/// Files whose batches are joined with few rows: the receivers of one dispute.
-const SMALL_JOINS: [&str; 1] = ["services/disputes/worker.rs"];
+/// Fragments of the statements whose batches are joined with few rows: the receivers of one dispute.
+const SMALL_JOINS: &[&str] = &[];
 
 /// Low-cardinality columns.
 const LOW_CARDINALITY: &str =
@@ -77,12 +57,12 @@ fn all_statements() -> Vec<(String, String)> {
     all
 }
 
-fn is_listed(list: &[(&str, &str)], file: &str, table: &str) -> bool {
-    list.iter().any(|(name, tables)| *name == file && tables.split(' ').any(|name| name == table))
+fn is_listed(list: &[(&str, &str)], sql: &str, table: &str) -> bool {
+    list.iter().any(|(fragment, tables)| sql.contains(fragment) && tables.split(' ').any(|name| name == table))
 }
 
-fn may_be_scanned(file: &str, table: &str) -> bool {
-    SMALL.split(' ').any(|name| name == table) || is_listed(ALLOWED_SCANS, file, table)
+fn may_be_scanned(sql: &str, table: &str) -> bool {
+    SMALL.split(' ').any(|name| name == table) || is_listed(ALLOWED_SCANS, sql, table)
 }
 
 async fn names(store: &Store, which: &str) -> BTreeSet<String> {
@@ -135,13 +115,13 @@ async fn no_statement_scans_a_growing_table() {
         // Statements that fail here are assembled at run time, or are meant for PostgreSQL or a source.
         let Ok(plan) = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await else { continue };
         planned += 1;
-        if repeats_its_batch(&plan) && !SMALL_JOINS.contains(&file.as_str()) {
+        if repeats_its_batch(&plan) && !SMALL_JOINS.iter().any(|fragment| sql.contains(fragment)) {
             violations.push(format!("{file} scans its batch repeatedly: {sql}"));
         }
         for step in plan.iter().map(|row| row.text(3)) {
             let widely = || unselectively_searched_table(&step, &partial).filter(|_| sql.contains("{rows}"));
             let scanned = scanned_table(&step, &partial).or_else(widely).and_then(|name| table_of(name, &sql, &tables));
-            let forbidden = scanned.filter(|table| !may_be_scanned(&file, table));
+            let forbidden = scanned.filter(|table| !may_be_scanned(&sql, table));
             violations.extend(forbidden.map(|table| format!("{file} reads all of `{table}`: {sql}")));
         }
     }

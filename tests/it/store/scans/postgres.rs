@@ -5,20 +5,11 @@ use db::Backend;
 
 use super::{Db, LOW_CARDINALITY, SMALL, all_statements, is_listed, may_be_scanned};
 
-/// Files with tables that are scanned only in a generic plan, which expects a range condition to match a third of all rows.
-const BOUNDED: &[(&str, &str)] = &[
-    ("services/community/persons.rs", "service_matter"),
-    ("ops/retention/lib.rs", "dead"),
-    ("routing/versions/repository/objects.rs", "latest"),
-];
+/// Statements with tables that are scanned only in a generic plan, which expects a range condition to match a third of all rows.
+const BOUNDED: &[(&str, &str)] = &[];
 
-/// Further files with tables that they may scan.
-const ALLOWED_SCANS: &[(&str, &str)] = &[
-    // A statement prefix.
-    ("services/settlement/processing/reverse.rs", "presettlement"),
-    // Runs before the ledger is archived, and scans only if there are very many parked records.
-    ("routing/ledger/repository/books.rs", "arrival"),
-];
+/// Further statements with tables that they may scan.
+const ALLOWED_SCANS: &[(&str, &str)] = &[];
 
 const SETTINGS: [&str; 6] = [
     "jit = off",
@@ -86,8 +77,8 @@ async fn no_statement_scans_a_growing_table() {
         let Some(tables) = result[0].optional_str(0) else { continue };
         planned += 1;
         for table in tables.split_whitespace() {
-            let is_allowed = is_listed(BOUNDED, &file, table) || is_listed(ALLOWED_SCANS, &file, table);
-            if !is_allowed && !may_be_scanned(&file, table) {
+            let is_allowed = is_listed(BOUNDED, &sql, table) || is_listed(ALLOWED_SCANS, &sql, table);
+            if !is_allowed && !may_be_scanned(&sql, table) {
                 violations.push(format!("{file} reads all of `{table}`: {sql}"));
             }
         }
