@@ -141,21 +141,21 @@ async fn frequent_queries_use_indexes_that_skip_finished_rows() {
     let db = Db::new(Backend::Sqlite).await;
     let store = db.open().await;
     for (file, fragment, expected_step) in [
-        ("services/verification/report/view.rs", "v.state = 'REPORTED'", "(state=? AND at<?)"),
-        ("services/verification/files/send.rs", "remind_at <= $2", "remind_at<?)"),
-        ("services/verification/files/send.rs", "MAX(seq)", "(day=? AND provider=?)"),
-        ("ingest/sources/file/state.rs", "ORDER BY at DESC LIMIT", "file_seen_latest (system=? AND object=?)"),
-        ("ingest/adapter/finalize_load.rs", "MAX(sequence)", "(system=? AND keys=? AND id>?)"),
-        ("ingest/adapter/finalize_load/future_dated.rs", "sequence > $3", "(system=? AND keys=? AND id>?)"),
-        ("ingest/adapter/finalize_load/multi_file.rs", "FROM load_key", "(system=? AND keys=? AND id>?)"),
-        ("ingest/adapter/finalize_load/delete.rs", "MAX(id)", "(system=? AND keys=? AND id>?)"),
-        ("ops/doctor/unacknowledged_files.rs", "MIN(name)", "(at>? AND at<?)"),
-        ("services/disclosure/store.rs", "to_date >= $3", "(to_date>?)"),
-        ("services/settlement/institution_api/offline_pos/sales.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
+        ("services/verification/repository/requests.rs", "v.state = 'REPORTED'", "(state=? AND at<?)"),
+        ("services/verification/repository/files.rs", "remind_at <= $2", "remind_at<?)"),
+        ("services/verification/repository/files.rs", "MAX(seq)", "(day=? AND provider=?)"),
+        ("ingest/sources/repository/history.rs", "ORDER BY at DESC LIMIT", "file_seen_latest (system=? AND object=?)"),
+        ("ingest/sources/repository/loads.rs", "MAX(sequence)", "(system=? AND keys=? AND id>?)"),
+        ("ingest/sources/repository/loads.rs", "sequence > $3", "(system=? AND keys=? AND id>?)"),
+        ("ingest/sources/repository/loads.rs", "WHEN load_id =", "(system=? AND keys=? AND id>?)"),
+        ("ingest/sources/repository/loads.rs", "SELECT MAX(id) FROM", "(system=? AND keys=? AND id>?)"),
+        ("delivery/targets/repository.rs", "MIN(name)", "(at>? AND at<?)"),
+        ("services/disclosure/repository.rs", "to_date >= $3", "(to_date>?)"),
+        ("services/settlement/repository/clearing.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
         ("delivery/dispatcher/mailbox/consent.rs", "state = 'ACKED'", "(state=? AND provider=?)"),
-        ("routing/versions/facts/alert.rs", "WITH RECURSIVE had", "(state=? AND rule>?)"),
-        ("services/settlement/eligibility.rs", "substr(division", "fact_aid (<expr>=?)"),
-        ("ops/doctor/retired.rs", "GROUP BY system", "INDEX fact_aid"),
+        ("routing/versions/repository/facts.rs", "WITH RECURSIVE had", "(state=? AND rule>?)"),
+        ("routing/versions/repository/facts.rs", "substr(division", "fact_aid (<expr>=?)"),
+        ("routing/versions/repository/facts.rs", "GROUP BY system", "INDEX fact_aid"),
     ] {
         let sql = statement(file, fragment);
         let plan = store.read(&format!("EXPLAIN QUERY PLAN {sql}"), &[]).await.unwrap();

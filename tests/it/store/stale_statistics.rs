@@ -90,7 +90,7 @@ async fn day_file_lines_are_matched_by_key() {
                SELECT 's' || n, 'k' || n, '', 'H1', '', '', 2026, '', '', '', '', 0, 0, 0, 0, 'SETTLED', '', '2026-06-01', n, '', '', \
                repeat('x', 1500) FROM generate_series(1, 8000) AS n";
     store.write(day, &[]).await.unwrap();
-    let sql = statement("services/settlement/processing/reconciliation.rs", "UPDATE settlement SET recon");
+    let sql = statement("services/settlement/repository/settlements.rs", "UPDATE settlement SET recon");
     let lines = r#"[["k7", "MATCH"], ["k8", "AMOUNT_DIFF"]]"#;
     assert_eq!(max_rows(&store, &sql, &[lines.into()]).await, 2, "in a new table");
     store.write("ANALYZE settlement", &[]).await.unwrap();
@@ -107,7 +107,7 @@ async fn marking_a_file_as_sent_reads_each_query_once() {
                    SELECT 'q' || n, 'r' || n, 0, 'bank', 'CREATED', '', '', '', 0, 0, 0, 0, 0 FROM generate_series(1, 2000) AS n";
     store.write(waiting, &[]).await.unwrap();
     store.write("ANALYZE verification_query", &[]).await.unwrap();
-    let sql = statement("services/verification/files/send.rs", "SET state = 'SENT', file");
+    let sql = statement("services/verification/repository/queries.rs", "SET state = 'SENT', file");
     let args = [r#"[["q7"], ["q8"], ["q9"]]"#.into(), "june".into(), 1_i64.into()];
     assert!(max_rows(&store, &sql, &args).await <= 2000);
     assert_eq!(store.read("SELECT query_no FROM verification_query WHERE file = 'june'", &[]).await.unwrap().len(), 3);
@@ -116,7 +116,7 @@ async fn marking_a_file_as_sent_reads_each_query_once() {
 /// Otherwise each batch would join and sort the resends of all replays.
 #[tokio::test(flavor = "multi_thread")]
 async fn resend_batch_reads_only_the_replays_that_it_needs() {
-    let sql = statement("delivery/redelivery/on_request/resend_queue.rs", "AS soonest");
+    let sql = statement("delivery/redelivery/repository.rs", "AS soonest");
     let db = Db::new(Backend::Postgres).await;
     let store = db.open().await;
     let replays = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \

@@ -15,7 +15,7 @@ const STATEMENTS: [(&str, &str, &[&str]); 5] = [
     ("routing/dead_letters/repository.rs", "AND id NOT IN", &["route", ""]),
     ("routing/dead_letters/repository.rs", "CASE WHEN code IN", &["route", "", "CH-5304", "CH-6502", "CH-6010"]),
     ("routing/dead_letters/repository.rs", "place DESC", &[]),
-    ("delivery/dispatcher/skip_delivered.rs", "FROM dead", &[""]),
+    ("delivery/dispatcher/repository/deliveries.rs", "FROM dead", &[""]),
 ];
 
 /// Half of the dead letters are replayed, and the others are being replayed.

@@ -22,15 +22,15 @@ type Case = [&'static str; 5];
 
 /// Statements that must not compare each row in the state with each row of the batch.
 const NO_CROSS_JOIN: &[Case] = &[
-    ["ingest/adapter/reread/prior_state.rs", "bookdate, place FROM dead", "dead", "stage=map state=rejected", ""],
-    ["ingest/adapter/reread/work.rs", "DELETE FROM arrival", "arrival", "state=rejected", ""],
-    ["services/verification/answer/write.rs", "SET fault = r.code", "verification_query", "state=SENT", ""],
-    ["services/verification/answer/write.rs", "appealed = 1", "verification", "state=OPEN", ""],
-    ["services/settlement/institution_api/offline_pos/intake.rs", "UPDATE aid_year", "aid_year", "service=pharmacy", ""],
-    ["services/settlement/institution_api/offline_pos/list.rs", "FROM aid_year", "aid_year", "service=pharmacy", "2026"],
-    ["services/supervision/engine.rs", "object_id, state FROM alert", "alert", "state=open", ""],
-    ["services/supervision/gather.rs", "f.due > 0", "fact fact_link", "due=1", "99"],
-    ["delivery/redelivery/missed.rs", "FROM dead", "dead", "stage=deliver", ""],
+    ["routing/dead_letters/repository.rs", "bookdate, place FROM dead", "dead", "stage=map state=rejected", ""],
+    ["routing/ledger/repository/arrival.rs", "COALESCE(state =", "arrival", "state=rejected", ""],
+    ["services/verification/repository/queries.rs", "SET fault = r.code", "verification_query", "state=SENT", ""],
+    ["services/verification/repository/requests.rs", "appealed = 1 WHERE", "verification", "state=OPEN", ""],
+    ["services/settlement/repository/usage.rs", "UPDATE aid_year SET aid = r.aid,", "aid_year", "service=pharmacy", ""],
+    ["services/settlement/repository/usage.rs", "aid FROM aid_year", "aid_year", "service=pharmacy", "2026"],
+    ["routing/versions/repository/facts.rs", "object_id, state FROM alert", "alert", "state=open", ""],
+    ["routing/versions/repository/facts.rs", "f.due > 0", "fact fact_link", "due=1", "99"],
+    ["delivery/redelivery/repository.rs", "FROM dead", "dead", "stage=deliver", ""],
     ["identity/repository/reviews.rs", "r.closed_at = 0, FALSE", "review_item", "closed_at=0", ""],
     ["routing/dead_letters/repository.rs", "SET state = 'replayed'", "dead", "state=underway", "x 0 through"],
     ["routing/versions/repository/facts.rs", "SET state = 'gone', changed_at", "alert", "state=open", "0"],
@@ -41,7 +41,7 @@ const NO_CROSS_JOIN: &[Case] = &[
 
 /// Statements that must not scan all rows in the state for each batch.
 const NO_STATE_SCAN: &[Case] = &[
-    ["services/community/publish.rs", "UPDATE service_telling SET state = value", "service_telling", "state=due", ""],
+    ["services/community/repository/matters.rs", "UPDATE service_telling SET state = value", "service_telling", "state=due", ""],
     ["identity/repository/changes.rs", "SET published = 1", "identity_event", "published=0", ""],
     ["identity/repository/changes.rs", "'record', s.reference_id", "review_item", "state=open", ""],
     ["identity/repository/reviews.rs", "review_item SET person_key = value", "review_item", "state=open", ""],
@@ -50,20 +50,20 @@ const NO_STATE_SCAN: &[Case] = &[
 
 /// Lookups of one row or file, without a batch, and the index that each must use.
 const BY_KEY: &[(Case, &str)] = &[
-    (["services/disputes/compare.rs", "'discarded'", "dead", "stage=deliver state=discarded", "k"], "dead_event"),
-    (["services/disputes/worker.rs", "SET state = 'sent'", "dispute", "state=opened", "k"], "dispute_pkey"),
-    (["services/disputes/worker.rs", "SET checked_event", "dispute", "state=sent", "k x x"], "dispute_pkey"),
-    (["services/disputes/worker.rs", "SET state = 'closed'", "dispute", "state=answered", "k 0"], "dispute_pkey"),
+    (["routing/dead_letters/repository.rs", "'discarded'", "dead", "stage=deliver state=discarded", "k"], "dead_event"),
+    (["services/disputes/repository.rs", "SET state = 'sent'", "dispute", "state=opened", "k"], "dispute_pkey"),
+    (["services/disputes/repository.rs", "SET checked_event", "dispute", "state=sent", "k x x"], "dispute_pkey"),
+    (["services/disputes/repository.rs", "SET state = 'closed'", "dispute", "state=answered", "k 0"], "dispute_pkey"),
     (
-        ["services/verification/files/receive.rs", "= 'ACKED' WHERE", "verification_query", "state=SENT", "x k"],
+        ["services/verification/repository/queries.rs", "= 'ACKED' WHERE provider", "verification_query", "state=SENT", "x k"],
         "verification_query_file",
     ),
     (
-        ["services/verification/files/receive.rs", "= 'SENT' WHERE", "verification_query", "state=ACKED", "x k"],
+        ["services/verification/repository/queries.rs", "= 'SENT' WHERE", "verification_query", "state=ACKED", "x k"],
         "verification_query_file",
     ),
-    (["services/supervision/actions.rs", "'suppressed', reason", "alert", "state=open", "k x 0"], "alert_pkey"),
-    (["http/api/batch_intake.rs", "'handed over'", "partner_batch", "state=accepted", "k"], "partner_batch_pkey"),
+    (["routing/versions/repository/facts.rs", "'suppressed', reason", "alert", "state=open", "k x 0"], "alert_pkey"),
+    (["http/api/repository.rs", "'handed over'", "partner_batch", "state=accepted", "k"], "partner_batch_pkey"),
     (
         ["http/console/repository/approvals.rs", "SET state = $2", "console_request", "state=open", "k x x 0"],
         "console_request_pkey",
@@ -141,7 +141,7 @@ async fn batch_does_not_scan_all_rows_of_a_state() {
         assert!(rows_read <= 3 * BATCH, "{rows_read} rows: {case:?}");
     }
     fill(&mut tx, "service_request", "matter= news=1").await;
-    let mark_received = statement("services/community/unit_of_work/save.rs", "news = CASE");
+    let mark_received = statement("services/community/repository/requests.rs", "news = CASE");
     let batch = Arg::rows((ALL - BATCH + 1..=ALL).map(|n| ((n, n, n), (n, n, "", "", n))));
     assert!(
         max_rows(&mut tx, &mark_received, &[batch]).await <= 3 * BATCH,
@@ -163,17 +163,17 @@ async fn joins_do_not_read_unrelated_rows() {
     set(&mut tx, LARGE).await;
     fill(&mut tx, "verification", "state=OPEN version=0").await;
     fill(&mut tx, "verification_query", "state=SENT").await;
-    let due = statement("services/verification/report/mod.rs", "v.appealed = 1");
+    let due = statement("services/verification/repository/requests.rs", "v.appealed = 1");
     assert!(max_rows(&mut tx, &due, &[]).await <= ALL, "each open request was compared with all waiting queries");
 
     fill(&mut tx, "disaster_report", "").await;
-    let reports = statement("services/disaster/report.rs", "ORDER BY division, event_no, seq");
+    let reports = statement("services/disaster/repository.rs", "ORDER BY division, event_no, seq");
     assert_eq!(max_rows(&mut tx, &reports, &["7".into(), "".into()]).await, 1, "the lookup of one disaster scans the table");
 
     // For a page, two large tables are merge-joined.
     set(&mut tx, "enable_mergejoin = on, enable_nestloop = off").await;
     fill(&mut tx, "fact", "").await;
     fill(&mut tx, "fact_link", "").await;
-    let page = statement("services/supervision/pages.rs", "NOT EXISTS");
+    let page = statement("routing/versions/repository/facts.rs", "$1 AND NOT EXISTS");
     assert!(max_rows(&mut tx, &page, &["90".into(), 5_i64.into()]).await <= BATCH, "each page began with the first link");
 }
