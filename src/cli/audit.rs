@@ -47,7 +47,7 @@ pub(super) fn with_user(reason: &str) -> String {
 }
 
 /// Loads the keys for a command that needs them only to sign its ledger entry. Returns `None` if the key file is unreadable
-/// or belongs to another database, because the released version of these commands requires no keys.
+/// or belongs to another database, because these commands do not require keys.
 pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>, Fault> {
     let Ok(keys) = Keys::load(&config.key_file()) else { return Ok(None) };
     let verified = IdentityKeys::of(&keys).verify_against(store).await;

@@ -10,9 +10,9 @@ use super::{Global, control::user, output};
 use display::{dispute_json, last_day, queue, show};
 use disputes::{
     Claim, Disputant, DisputeStore, DisputeTarget, INVALID_TEXT, NOT_RECEIVED,
-    answer::{self, Answer, AnswerOutcome},
     list::{self, Filter},
     open,
+    ruling::{self, Answer, AnswerOutcome},
 };
 use errors::{Fault, Faults};
 use model::{
@@ -158,7 +158,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             answer_dispute(&context, &id, verdict, &by, &reason.unwrap_or_default(), format).await
         }
         Command::Waive { id, receiver, reason } => {
-            answer::waive(&context.disputes, &id, &receiver, &reason).await?;
+            ruling::waive(&context.disputes, &id, &receiver, &reason).await?;
             output::say!("the dispute no longer waits for `{receiver}`");
             Ok(ExitCode::SUCCESS)
         }
@@ -247,7 +247,7 @@ async fn answer_dispute(
     reason: &str,
     format: output::Format,
 ) -> anyhow::Result<ExitCode> {
-    let outcome = answer::answer(&context.disputes, &context.agreements()?, id, verdict, by, reason).await?;
+    let outcome = ruling::answer(&context.disputes, &context.agreements()?, id, verdict, by, reason).await?;
     if format.is_json() {
         output::json(&json!({ "dispute": id, "done": outcome }))?;
         return Ok(ExitCode::SUCCESS);

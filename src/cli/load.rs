@@ -10,7 +10,7 @@ use super::{
 use adapter::spec;
 use errors::Fault;
 use ledger::actor::Actor;
-use sources::load::held;
+use sources::load::held_loads;
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -56,9 +56,9 @@ struct Decision {
 impl Decision {
     /// Returns the single held load that the arguments select. Fails if several match, so that nobody approves deletions that
     /// they have not reviewed.
-    fn select_load<'a>(&self, loads: &'a [held::Summary]) -> Result<&'a held::Summary, Fault> {
+    fn select_load<'a>(&self, loads: &'a [held_loads::Summary]) -> Result<&'a held_loads::Summary, Fault> {
         let matches = |given: Option<&str>, actual: &str| given.is_none_or(|given| given == actual);
-        let selected: Vec<&held::Summary> = loads
+        let selected: Vec<&held_loads::Summary> = loads
             .iter()
             .filter(|load| load.id == self.id)
             .filter(|load| matches(self.system.as_deref(), &load.system) && matches(self.object.as_deref(), &load.object))
@@ -85,14 +85,14 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let (config, store) = global.store().await?;
     let (decision, releases) = match args.command {
         Command::List { state, limit, format } => {
-            let loads = held::list(&store, state.as_deref(), limit).await.map_err(|error| error.fault())?;
+            let loads = held_loads::list(&store, state.as_deref(), limit).await.map_err(|error| error.fault())?;
             output::warn_if_limited(loads.len(), limit);
             return list(&loads, format);
         }
         Command::Release(decision) => (decision, true),
         Command::Drop(decision) => (decision, false),
     };
-    let loads = held::list(&store, Some("held"), i64::MAX).await.map_err(|error| error.fault())?;
+    let loads = held_loads::list(&store, Some("held"), i64::MAX).await.map_err(|error| error.fault())?;
     let load = decision.select_load(&loads)?;
     let (operator, keys) = (user(), audit::keys(&config, &store).await?);
     let by = Actor { name: &operator, keys: keys.as_ref() };
@@ -102,11 +102,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             eprintln!("warning: `{}` has no local adapter, so nothing is deleted until a hub reads it", load.system);
         }
         (
-            held::release(&store, load, &decision.reason, by).await,
+            held_loads::release(&store, load, &decision.reason, by).await,
             "is released: a running hub will delete the records that disappeared",
         )
     } else {
-        (held::drop_load(&store, load, &decision.reason, by).await, "is dropped: nothing is deleted")
+        (held_loads::drop_load(&store, load, &decision.reason, by).await, "is dropped: nothing is deleted")
     };
     if found.map_err(|error| error.fault())? {
         output::say!("the load {outcome}");
@@ -116,7 +116,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Err(not_held().into())
 }
 
-fn list(loads: &[held::Summary], format: output::Format) -> anyhow::Result<ExitCode> {
+fn list(loads: &[held_loads::Summary], format: output::Format) -> anyhow::Result<ExitCode> {
     if format.is_json() {
         output::json(&loads)?;
         return Ok(ExitCode::SUCCESS);
@@ -139,7 +139,12 @@ mod tests {
     #[test]
     fn ambiguous_load_id_needs_system_or_object() {
         let loads = [("x", "toy", "A"), ("x", "toy", "B"), ("x", "other", "A"), ("y", "toy", "C")].map(|(id, system, object)| {
-            held::Summary { id: id.to_owned(), system: system.to_owned(), object: object.to_owned(), ..held::Summary::default() }
+            held_loads::Summary {
+                id: id.to_owned(),
+                system: system.to_owned(),
+                object: object.to_owned(),
+                ..held_loads::Summary::default()
+            }
         });
         for (id, system, object, expected) in [
             ("y", None, None, Ok("toy C")),

@@ -15,7 +15,7 @@ pub(super) async fn run(global: &Global) -> anyhow::Result<ExitCode> {
         return Err(fault.hint("restore the backup first, and check that `store.url` is the one that the service uses").into());
     }
     store.migrate().await.map_err(|error| error.fault())?;
-    let moved = db::restored::record_restore(&store).await.map_err(|error| error.fault())?;
+    let moved = dispatcher::mailbox::restore::record_restore(&store).await.map_err(|error| error.fault())?;
     output::say!("cursors, file names, sequences and report versions were advanced. {moved} deliveries are waiting in mailboxes");
     output::say!("every system is read again at the next start: see `civilhub adapter reread <system> --status`");
     output::say!(

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use civilhub::roles::{Role, RunningHub};
 use model::{
     clock,
-    event::{Event, event::placeholder_event},
+    event::{Event, cloud_event::placeholder_event},
 };
 use runtime::Hub;
 use serde_json::{Value, json};

@@ -31,7 +31,7 @@ use serde_json::Value;
 use settings::keys::Keys;
 use sources::{
     ObjectOptions, SourceContext,
-    load::{LOAD_HELD, held},
+    load::{LOAD_HELD, held_loads},
 };
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -151,8 +151,8 @@ impl Cards {
         gone.map(|event| event["subject"].as_str().unwrap().to_owned()).collect()
     }
 
-    async fn loads(&self, state: &str) -> Vec<held::Summary> {
-        held::list(&self.store, Some(state), 100).await.unwrap()
+    async fn loads(&self, state: &str) -> Vec<held_loads::Summary> {
+        held_loads::list(&self.store, Some(state), 100).await.unwrap()
     }
 
     async fn sql(&self, sql: &str) {
@@ -264,7 +264,7 @@ async fn late_file_does_not_undo_a_later_one(db: Db) {
     assert_eq!((held[0].known, held[0].vanished, held[0].max_drop), (60, 20, 250_000));
     let held = read("full20170801.csv", cards(10..20)).await;
     assert_eq!(read("full20170715.csv", cards(1..21)).await.iter().map(|load| &load.id).collect::<Vec<_>>(), [&held[0].id]);
-    assert!(held::release(&system.store, &held[0], "the county left", Actor::unrecorded("test")).await.unwrap());
+    assert!(held_loads::release(&system.store, &held[0], "the county left", Actor::unrecorded("test")).await.unwrap());
     let mut rows = cards(10..20);
     rows.push("C00400,much,".to_owned());
     read("full20170901.csv", rows).await;
@@ -328,11 +328,11 @@ async fn large_drop_is_held_until_released_or_dropped(db: Db) {
     assert_eq!((held.len(), held[0].vanished), (1, 18));
     let keys = Keys::dry_run();
     let by = Actor::new("li", &keys);
-    assert!(!held::release(&system.store, &system.loads("superseded").await[0], "", by).await.unwrap());
+    assert!(!held_loads::release(&system.store, &system.loads("superseded").await[0], "", by).await.unwrap());
     // A release does not delete keys that a later delta mentions, even in a rejected row.
     system.put("delta20170703.csv", ["C00000,100,A".to_owned(), "C00001,much,A".to_owned()]);
     system.read().await;
-    assert!(held::release(&system.store, &held[0], "the county left", by).await.unwrap());
+    assert!(held_loads::release(&system.store, &held[0], "the county left", by).await.unwrap());
     system.read().await;
     assert_eq!(system.deleted().await.len(), 7);
     assert!(system.deleted().await.is_disjoint(&names(["C00000", "C00001"])));
@@ -340,7 +340,7 @@ async fn large_drop_is_held_until_released_or_dropped(db: Db) {
     system.put("full20170801_13800001111.csv", cards(19..20));
     system.read().await;
     let held = system.loads("held").await;
-    assert!(held::drop_load(&system.store, &held[0], "broken, says 13800001111", by).await.unwrap());
+    assert!(held_loads::drop_load(&system.store, &held[0], "broken, says 13800001111", by).await.unwrap());
     let noted = system.store.read("SELECT body FROM ledger WHERE kind = 'decided' ORDER BY seq", &[]).await.unwrap();
     assert!(noted.len() == 2 && noted[0].str(0).contains("load-release") && noted[1].str(0).contains("says ***"));
     let dropped = system.loads("dropped").await;

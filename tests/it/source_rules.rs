@@ -212,6 +212,8 @@ fn only_repositories_hold_sql_and_read_columns_by_position() {
 fn each_table_is_written_by_one_repository() {
     let mut writers = table_writers();
     assert!(writers.len() > 100, "the statements are found");
+    // Compaction in `versions` locks against backfills through one reserved row of their table.
+    writers.get_mut("backfill").unwrap().remove("src/routing/versions/repository/objects.rs");
     writers.retain(|_, files| files.len() > 1);
     assert!(writers.is_empty(), "{writers:#?}");
 }

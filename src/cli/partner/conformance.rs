@@ -223,10 +223,13 @@ mod tests {
         ] {
             store.write(sql, &[]).await.unwrap();
         }
-        let sql = CHECKS.iter().find(|check| check.expects_zero).unwrap().sql;
         for (state, count) in [("REPORTED", 1), ("CLOSED", 0)] {
             store.write("UPDATE verification SET state = $1", &[state.into()]).await.unwrap();
-            assert_eq!(store.read(sql, &["B".into()]).await.unwrap()[0].int(0), count, "{state}");
+            assert_eq!(
+                repository::count_evidence(&store, Evidence::UnresolvedRejections, "B", 0).await.unwrap(),
+                count,
+                "{state}"
+            );
         }
     }
 
@@ -238,7 +241,7 @@ mod tests {
         store.write("CREATE TABLE partner_key AS SELECT 'bank' AS partner, 5 AS valid_to", &[]).await.unwrap();
         let check = CHECKS.iter().find(|check| check.name == "key").unwrap();
         for (now, count) in [(4, 1), (5, 0)] {
-            assert_eq!(check.count(&store, "bank", now).await.unwrap(), count, "{now}");
+            assert_eq!(repository::count_evidence(&store, check.evidence, "bank", now).await.unwrap(), count, "{now}");
         }
     }
 }

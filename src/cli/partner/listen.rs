@@ -25,7 +25,7 @@ use errors::Fault;
 use model::{
     agreements::{network::Network, partner::Signing},
     clock,
-    event::event::MEDIA_TYPE,
+    event::cloud_event::MEDIA_TYPE,
 };
 
 /// Polling interval for an empty mailbox.

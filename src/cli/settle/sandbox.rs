@@ -13,7 +13,7 @@ use bus::{Confirm, Message};
 use errors::{Fault, Faults};
 use model::{
     clock,
-    event::{ContentHash, Event, EventId, PartitionKey, event::PROVINCE},
+    event::{ContentHash, Event, EventId, PartitionKey, cloud_event::PROVINCE},
 };
 use runtime::Hub;
 use settings::Config;

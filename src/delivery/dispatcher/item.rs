@@ -6,7 +6,7 @@ use dead_letters::hold::KeyedDeadLetter;
 use errors::Fault;
 use model::event::{
     Delivery, DeliveryId, Disposition, Event, RawRecord,
-    event::{attributes_of, placeholder_event},
+    cloud_event::{attributes_of, placeholder_event},
 };
 
 /// A queued message, its parsed delivery and its processing state.

@@ -14,7 +14,7 @@ use db::{Error, Store, sealed::UNDECRYPTABLE};
 use ledger::repository::arrival;
 use model::{
     clock,
-    event::{Event, event::placeholder_event},
+    event::{Event, cloud_event::placeholder_event},
 };
 use router::check::parse;
 use settings::keys::Keys;

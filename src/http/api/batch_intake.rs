@@ -29,7 +29,7 @@ use model::{
     clock,
     event::{
         Dataset, Event, Op, System,
-        event::{MAX_ATTRIBUTE_BYTES, PROVINCE},
+        cloud_event::{MAX_ATTRIBUTE_BYTES, PROVINCE},
     },
     schema::{
         DatasetSchema, SchemaRegistry,

@@ -16,10 +16,12 @@ use adapter::repository::polling::{self, LatestPoll};
 use db::Store;
 use model::clock;
 use runtime::monitor::throughput::{self, CounterSample, QueueStats, ThroughputReport};
-use supervision::list::{AlertFilter, AlertTotals};
 use versions::{
     facts::alert,
-    repository::facts::{DelegatedAlerts, open_delegated_alerts},
+    repository::{
+        alert_list::{AlertFilter, AlertTotals},
+        facts::{DelegatedAlerts, open_delegated_alerts},
+    },
 };
 
 /// Refresh interval while the console is in use. `IDLE_EVERY` is the additional wait while it is not.

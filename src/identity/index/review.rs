@@ -1,7 +1,7 @@
 //! Review tasks: a reviewer decides whether two persons are the same, or whether a record that contradicts its own person is
 //! right.
 
-mod answer;
+mod decision;
 mod obsolete;
 mod sides;
 mod stamp;
@@ -20,7 +20,7 @@ use db::Error;
 use errors::{Code, Fault};
 use model::event::PersonKey;
 
-pub use answer::{Answer, DECIDED};
+pub use decision::{Answer, DECIDED};
 pub use obsolete::{CHANGED_BACK, ObsoleteReason, OpenReview, WITHDRAWN};
 pub use sides::{FieldComparison, ReviewSides};
 

@@ -5,7 +5,8 @@ use mapping::{Mapped, Row};
 use model::{
     china::{keyed_hash::KeyedHash, resident_id::has_identity_number},
     event::{
-        ContentHash, Data, Event, EventId, IdPrefix, IdScheme, Occurrence, PartitionKey, System, event::SpecVersion, id::bytes_of,
+        ContentHash, Data, Event, EventId, IdPrefix, IdScheme, Occurrence, PartitionKey, System, cloud_event::SpecVersion,
+        id::bytes_of,
     },
 };
 use settings::keys::Keys;

@@ -10,7 +10,7 @@ use errors::Fault;
 use model::clock;
 use sources::{
     BadRow, Batch,
-    load::{LOAD_HELD, Load, held, tombstone_outbox},
+    load::{LOAD_HELD, Load, held_loads, tombstone_outbox},
     repository::loads::{self, EndedLoad, KeyCounts, LoadId, LoadState},
 };
 use telemetry::record;
@@ -52,7 +52,7 @@ pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) 
     }
     let system = ingestor.spec.slug.clone();
     tombstone_outbox::sweep(&ingestor.shared.store, system.as_str()).await?;
-    record::loads_held(&system, held::count(&ingestor.shared.store, system.as_str()).await?);
+    record::loads_held(&system, held_loads::count(&ingestor.shared.store, system.as_str()).await?);
     Ok(true)
 }
 

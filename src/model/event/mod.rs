@@ -1,17 +1,17 @@
 //! The envelope of every record: CloudEvents 1.0 in structured mode, the same on every bus, in webhooks and in files.
 
+pub mod cloud_event;
 mod delivery;
 pub mod disposition;
-pub mod event;
 pub mod id;
 mod id_prefix;
 pub mod standard;
 
 use errors::Code;
 
+pub use cloud_event::{BACKFILL, Data, Event, Op, Quality, QualityLevel, RawRecord};
 pub use delivery::{Delivery, Outcome, Target};
 pub use disposition::Disposition;
-pub use event::{BACKFILL, Data, Event, Op, Quality, QualityLevel, RawRecord};
 pub use id::{
     ContentHash, Dataset, DeliveryId, EventId, Occurrence, PartitionKey, PersonKey, SubscriptionId, System, in_groups, object_of,
     objects_of, unlike_numbers, without_groups,

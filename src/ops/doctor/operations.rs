@@ -22,7 +22,7 @@ use model::agreements::partner::Partner;
 use settings::Config;
 use sources::{
     BELOW_TOTAL,
-    load::{LOAD_HELD, held},
+    load::{LOAD_HELD, held_loads},
 };
 
 /// An operator has paused a source system or a partner.
@@ -85,7 +85,7 @@ async fn inspect(
     }
     findings.extend(found?.iter().filter(|one| is_read(&one.system)).flat_map(audit_findings));
     for system in adapters.iter().map(|spec| spec.slug.as_str()) {
-        findings.extend(held_loads_warning(system, held::count(&store, system).await?));
+        findings.extend(held_loads_warning(system, held_loads::count(&store, system).await?));
     }
     // Ignore objects that are no longer configured. They cannot be read again, so the warning would never clear.
     let is_configured =

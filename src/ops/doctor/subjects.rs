@@ -20,7 +20,7 @@ pub const MOVE_STOPPED: Code = Code::new(8230);
 /// # Errors
 /// The database cannot be read.
 pub async fn stored_schemes(config: &Config) -> Result<Schemes, Error> {
-    query_database(&config.store_url(), |store| async move { versions::subjects::all(&store).await }).await
+    query_database(&config.store_url(), |store| async move { versions::repository::partners::all(&store).await }).await
 }
 
 pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
@@ -31,7 +31,7 @@ pub(super) fn check(config: &Config, partners: &[Partner]) -> Check {
 }
 
 async fn findings(store: Store, partners: Vec<Partner>) -> Result<Vec<Finding>, Error> {
-    let (schemes, mut findings) = (versions::subjects::all(&store).await?, Vec::new());
+    let (schemes, mut findings) = (versions::repository::partners::all(&store).await?, Vec::new());
     for partner in &partners {
         let (slug, leaking) = (&partner.slug, partner.leaking_datasets(&schemes, clock::today()));
         if !leaking.is_empty() {

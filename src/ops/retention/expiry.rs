@@ -5,9 +5,11 @@
 
 use tokio_util::sync::CancellationToken;
 
-use crate::repository;
 use db::{Error, Store};
-use dispatcher::{mailbox, repository::deliveries};
+use dispatcher::{
+    mailbox,
+    repository::deliveries::{self, COPY_RETENTION_MS},
+};
 use model::clock;
 use redelivery::repository as resends;
 use sources::repository::history;
@@ -18,8 +20,7 @@ use targets::repository as partner_files;
 const DEDUP_WINDOW_MS: i64 = 30 * clock::DAY_MS;
 /// Retention of stored idempotent API responses, in milliseconds.
 const RESPONSE_RETENTION_MS: i64 = 2 * clock::DAY_MS;
-/// How long a delivery can be resent, in milliseconds.
-pub const COPY_RETENTION_MS: i64 = 7 * clock::DAY_MS;
+
 /// Number of rows deleted per transaction, plus any with the same timestamp as the last one.
 const BATCH_ROWS: u64 = 2_000;
 
@@ -29,8 +30,8 @@ pub async fn delete_expired(store: &Store, now: i64, cancel: &CancellationToken)
     // Use the machine clock, as signature checks do.
     let nonces = clock::system_now().unix_timestamp() * 1000;
     let results = [
-        in_batches(cancel, || repository::delete_oldest_nonces(store, nonces, BATCH_ROWS)).await,
-        in_batches(cancel, || repository::delete_oldest_responses(store, now - RESPONSE_RETENTION_MS, BATCH_ROWS)).await,
+        in_batches(cancel, || api::repository::delete_oldest_nonces(store, nonces, BATCH_ROWS)).await,
+        in_batches(cancel, || api::repository::delete_oldest_responses(store, now - RESPONSE_RETENTION_MS, BATCH_ROWS)).await,
         // If an older delivery is pushed again, the router deduplicates it by content.
         in_batches(cancel, || history::delete_oldest_pushes(store, window, BATCH_ROWS)).await,
         in_batches(cancel, || partner_files::delete_oldest_file_items(store, window, BATCH_ROWS)).await,

@@ -2,25 +2,6 @@
 
 use db::{Backend, Error, Store};
 
-/// Deletes about `batch` of the oldest API nonces that expired before `before`, and returns their number.
-/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
-pub(crate) async fn delete_oldest_nonces(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
-    let sql = format!(
-        "DELETE FROM api_nonce WHERE expires_at BETWEEN 0 AND COALESCE((SELECT expires_at FROM api_nonce WHERE expires_at < \
-         $1 ORDER BY expires_at LIMIT 1 OFFSET {batch}), $1 - 1)"
-    );
-    store.write(&sql, &[before.into()]).await
-}
-
-/// Like [`delete_oldest_nonces`], for the stored responses of idempotent API calls.
-pub(crate) async fn delete_oldest_responses(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
-    let sql = format!(
-        "DELETE FROM api_answer WHERE at BETWEEN 0 AND COALESCE((SELECT at FROM api_answer WHERE at < $1 ORDER BY at LIMIT 1 \
-         OFFSET {batch}), $1 - 1)"
-    );
-    store.write(&sql, &[before.into()]).await
-}
-
 /// Returns the size of the database in bytes.
 pub(crate) async fn database_bytes(store: &Store) -> Result<i64, Error> {
     let sql = match store.backend() {

@@ -10,7 +10,7 @@ use settings::keys::Keys;
 
 /// Returns the stored subject schemes, after adding those of new partners and datasets.
 pub(super) async fn sync(store: &Store, keys: &Keys, agreements: &Agreements) -> Result<Schemes, Error> {
-    let stored = versions::subjects::all(store).await?;
+    let stored = versions::repository::partners::all(store).await?;
     let has_default = |slug: &&str| stored.contains_key(&((*slug).to_owned(), String::new()));
     let upgraded: Vec<&str> = agreements.partners().iter().map(|partner| partner.slug.as_str()).filter(has_default).collect();
     let mut missing = agreements.schemes().clone();
@@ -26,7 +26,7 @@ pub(super) async fn sync(store: &Store, keys: &Keys, agreements: &Agreements) ->
     if missing.is_empty() && upgraded.is_empty() {
         return Ok(stored);
     }
-    versions::subjects::add(store, &missing, &upgraded).await?;
-    versions::subjects::all(store).await
+    versions::repository::partners::add(store, &missing, &upgraded).await?;
+    versions::repository::partners::all(store).await
 }
 

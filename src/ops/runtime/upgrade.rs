@@ -28,8 +28,8 @@ const STEPS: &[Step] = &[
         run: |hub| Box::pin(verification::upgrade::fill_query_delivery_ids(hub.store, hub.keys)),
     },
     Step { name: "ledger.count_outstanding_deliveries", run: |hub| Box::pin(outstanding::count_deliveries(hub.store)) },
-    Step { name: LOG_OLD_MERGES, run: |hub| Box::pin(identity::upgrade::log_old_merges(hub.index)) },
-    Step { name: "identity.index_zero_numbers", run: |hub| Box::pin(identity::upgrade::index_zero_numbers(hub.index)) },
+    Step { name: LOG_OLD_MERGES, run: |hub| Box::pin(identity::index::upgrade::log_old_merges(hub.index)) },
+    Step { name: "identity.index_zero_numbers", run: |hub| Box::pin(identity::index::upgrade::index_zero_numbers(hub.index)) },
 ];
 
 const LOG_OLD_MERGES: &str = "identity.log_old_merges";
@@ -81,7 +81,7 @@ pub fn run_for_stewardship<'a>(store: &'a Store, index: &'a StoreIndex) -> Pendi
         if repository::finished_upgrade_steps(store).await?.iter().any(|name| name == LOG_OLD_MERGES) {
             return Ok(());
         }
-        run_once(store, LOG_OLD_MERGES, Box::pin(identity::upgrade::log_old_merges(index))).await
+        run_once(store, LOG_OLD_MERGES, Box::pin(identity::index::upgrade::log_old_merges(index))).await
     })
 }
 

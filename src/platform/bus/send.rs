@@ -82,7 +82,7 @@ async fn in_rounds(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToke
             PublishOutcome::Stopped => return PublishOutcome::Stopped,
             PublishOutcome::TooLarge { limit, mut remaining } => {
                 remaining.extend(rest.flatten());
-                return PublishOutcome::TooLarge { limit, remaining: remaining };
+                return PublishOutcome::TooLarge { limit, remaining };
             }
         }
     }
@@ -99,7 +99,7 @@ async fn until_stored(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationT
             return PublishOutcome::All;
         }
         if let Some(limit) = confirms.iter().find_map(Confirm::limit) {
-            return PublishOutcome::TooLarge { limit, remaining: remaining };
+            return PublishOutcome::TooLarge { limit, remaining };
         }
         tracing::warn!(
             records = remaining.len(),
@@ -137,7 +137,7 @@ mod tests {
 
     use async_trait::async_trait;
     use bytes::Bytes;
-    use model::event::{Event, event::placeholder_event};
+    use model::event::{Event, cloud_event::placeholder_event};
     use proptest::prelude::*;
 
     use super::{

@@ -115,7 +115,7 @@ pub async fn lease_upgrade_step(store: &Store, name: &str, owner: &str, length: 
          WHERE upgrade_step.done_at IS NULL \
          AND (upgrade_step.owner = $2 OR upgrade_step.leased_until - {now} NOT BETWEEN 0 AND 2 * $3)"
     );
-    let millis = i64::from(u32::try_from(length.as_millis()).unwrap_or(u32::MAX));
+    let millis = i64::try_from(length.as_millis()).unwrap_or_else(|_| i32::MAX.into());
     Ok(store.write(&sql, &[name.into(), owner.into(), millis.into()]).await? == 1)
 }
 
@@ -146,32 +146,6 @@ pub(crate) async fn last_restore(store: &Store) -> Result<Option<i64>, Error> {
 pub(crate) async fn skipped_file_number(tx: &mut Tx, day: &str) -> Result<i64, Error> {
     let rows = tx.read("SELECT COALESCE(MAX(seq), 0) FROM restored WHERE day = $1", &[day.into()]).await?;
     Ok(rows.first().map_or(0, |row| row.int(0)))
-}
-
-/// The cursors of a partner's mailbox.
-pub(crate) struct MailboxHead {
-    pub partner: String,
-    /// The last cursor issued.
-    pub last: i64,
-    pub acknowledged: i64,
-}
-
-/// Locks the head of every mailbox, so that a restore can shift its cursors.
-pub(crate) async fn lock_mailbox_heads(tx: &mut Tx) -> Result<Vec<MailboxHead>, Error> {
-    let rows = tx.read("UPDATE mailbox_head SET cursor = cursor RETURNING partner, cursor, acknowledged", &[]).await?;
-    Ok(rows.iter().map(|row| MailboxHead { partner: row.text(0), last: row.int(1), acknowledged: row.int(2) }).collect())
-}
-
-/// Adds `offset` to a partner's mailbox cursors above `after` and up to `until`.
-pub(crate) async fn shift_mailbox_entries(tx: &mut Tx, partner: &str, offset: i64, after: i64, until: i64) -> Result<(), Error> {
-    let sql = "UPDATE mailbox SET cursor = cursor + $2 WHERE partner = $1 AND cursor > $3 AND cursor <= $4";
-    tx.execute(sql, &[partner.into(), offset.into(), after.into(), until.into()]).await.map(drop)
-}
-
-/// Adds `offset` to the cursors of a mailbox's head.
-pub(crate) async fn shift_mailbox_head(tx: &mut Tx, partner: &str, offset: i64) -> Result<(), Error> {
-    let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2, skipped = skipped + $2 WHERE partner = $1";
-    tx.execute(sql, &[partner.into(), offset.into()]).await.map(drop)
 }
 
 /// Makes SQLite write without changing any data. Setting the version rewrites the first page.

@@ -116,7 +116,7 @@ fn hex(text: &str, digits: usize) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::event::{SubscriptionId, event::placeholder_event};
+    use model::event::{SubscriptionId, cloud_event::placeholder_event};
 
     fn batch() -> Vec<Event> {
         ["a", "b", "c"].iter().map(|body| placeholder_event(body.as_bytes())).collect()

@@ -12,7 +12,7 @@ use errors::{Code, Fault};
 use ledger::{arrival, outstanding};
 use model::event::{
     Event,
-    event::{attributes_of, placeholder_event},
+    cloud_event::{attributes_of, placeholder_event},
 };
 use settings::keys::Keys;
 

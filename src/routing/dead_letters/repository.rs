@@ -138,7 +138,7 @@ const OPEN: &str = "state IN ('parked', 'rejected')";
 
 /// SQL condition for replayable dead letters: those from the router or a lane. Rows that could not be decoded or mapped must be
 /// reread from the source instead. Messages that are not events are excluded, because they carry the names of a
-/// [placeholder](model::event::event::placeholder_event) and the router would not recognise them again.
+/// [placeholder](model::event::cloud_event::placeholder_event) and the router would not recognise them again.
 const REPLAYABLE: &str =
     "state IN ('parked', 'rejected') AND stage IN ('route', 'deliver') AND (system <> 'unknown' OR dataset <> 'unknown')";
 

@@ -10,7 +10,7 @@ use errors::Fault;
 use ledger::{Entry, Kind, arrival, chain};
 use model::event::{
     Event,
-    event::{attributes_of, placeholder_event},
+    cloud_event::{attributes_of, placeholder_event},
     in_groups,
 };
 use settings::keys::Keys;

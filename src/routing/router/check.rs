@@ -9,7 +9,7 @@ use model::{
     agreements::Agreements,
     event::{
         Event, NOT_AN_EVENT, Op,
-        event::{MAX_ATTRIBUTE_BYTES, placeholder_event},
+        cloud_event::{MAX_ATTRIBUTE_BYTES, placeholder_event},
         is_derived,
     },
     schema::SchemaRegistry,

@@ -10,12 +10,7 @@ use dead_letters::{
     replay::{self, orphans},
 };
 use identity::index::reassign::{self, late};
-use ledger::{
-    Entry,
-    arrival::{self, Outcome},
-    chain::Chain,
-    outstanding, source_counts,
-};
+use ledger::{Entry, arrival, chain::Chain, outstanding, repository::arrival::Outcome, source_counts};
 use model::{clock, event::Event};
 
 /// Commits the outcomes of a batch. `lookup` marks when its persons were resolved. No message is acknowledged before this

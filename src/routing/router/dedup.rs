@@ -16,7 +16,7 @@ use dead_letters::{
 use errors::Fault;
 use model::{
     cases,
-    event::{Event, Occurrence, Quality, event::QualityLevel},
+    event::{Event, Occurrence, Quality, cloud_event::QualityLevel},
 };
 use versions::latest;
 
@@ -225,7 +225,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use model::event::{ContentHash, EventId, event::placeholder_event};
+    use model::event::{ContentHash, EventId, cloud_event::placeholder_event};
 
     /// A version of an object: its number, sequence, content, and whether it is a deletion.
     type TestVersion = (u8, i64, u8, bool);

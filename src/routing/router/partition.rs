@@ -19,7 +19,7 @@ use model::{
     clock,
     event::{
         Disposition,
-        event::{attributes_of, placeholder_event},
+        cloud_event::{attributes_of, placeholder_event},
     },
 };
 use poison::{

@@ -14,7 +14,7 @@ use db::{Error, Tx};
 use model::{
     agreements::Outgoing,
     clock,
-    event::{ContentHash, Event, EventId, PartitionKey, Quality, event::QualityLevel},
+    event::{ContentHash, Event, EventId, PartitionKey, Quality, cloud_event::QualityLevel},
 };
 use settings::keys::Keys;
 

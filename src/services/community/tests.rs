@@ -22,7 +22,7 @@ use errors::Code;
 use model::{
     agreements::{Agreements, keys::AgreementKeys},
     cases, clock,
-    event::{Event, Quality, event::QualityLevel},
+    event::{Event, Quality, cloud_event::QualityLevel},
 };
 use settings::keys::Keys;
 

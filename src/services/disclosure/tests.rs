@@ -4,7 +4,7 @@ use time::macros::date;
 
 use super::{item::WITHHELD, *};
 use db::Store;
-use model::event::{event::placeholder_event, object_of};
+use model::event::{cloud_event::placeholder_event, object_of};
 use settings::keys::Keys;
 
 /// Builds a notice event, with the fields in `change` overridden.

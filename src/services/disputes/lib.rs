@@ -15,7 +15,6 @@ use serde_json::Value;
 use errors::Code;
 use model::event::stored_id;
 
-pub mod answer;
 mod backoff;
 mod compare;
 pub mod list;
@@ -23,6 +22,7 @@ mod newer_version;
 pub mod open;
 mod receipt_wait;
 mod repository;
+pub mod ruling;
 mod storage;
 mod versions;
 pub mod withdraw;

@@ -289,7 +289,7 @@ async fn write(
 mod tests {
     use super::*;
     use db::Store;
-    use model::{agreements::keys::AgreementKeys, event::event::placeholder_event};
+    use model::{agreements::keys::AgreementKeys, event::cloud_event::placeholder_event};
     use settings::keys::Keys;
 
     #[tokio::test]

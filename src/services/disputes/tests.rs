@@ -17,7 +17,7 @@ use model::{
     agreements::{Agreements, keys::AgreementKeys},
     china::workday,
     clock,
-    event::{DeliveryId, Event, EventId, IdPrefix, Occurrence, SubscriptionId, event::placeholder_event, object_of},
+    event::{DeliveryId, Event, EventId, IdPrefix, Occurrence, SubscriptionId, cloud_event::placeholder_event, object_of},
 };
 use settings::keys::Keys;
 
@@ -257,8 +257,8 @@ async fn audits_each_officer_action_once() {
     world.route_version("e1", 1, &["p"], &[("p", "张伟")]).await;
     let id = world.open("p").await;
     world.open("p").await;
-    for decision in [answer::Answer::Upheld, answer::Answer::Upheld, answer::Answer::Rejected] {
-        answer::answer(&world.disputes, &world.agreements, &id, decision, "li.wei", "x").await.unwrap();
+    for decision in [ruling::Answer::Upheld, ruling::Answer::Upheld, ruling::Answer::Rejected] {
+        ruling::answer(&world.disputes, &world.agreements, &id, decision, "li.wei", "x").await.unwrap();
     }
     let rows = world.disputes.store.read("SELECT event_id FROM ledger WHERE chain = 'console'", &[]).await.unwrap();
     assert_eq!(rows.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [id.as_str(); 3]);
@@ -408,7 +408,7 @@ async fn a_lost_withdrawal_is_rebuilt_until_the_receiver_is_corrected() {
     world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
     let id = world.open("p").await;
     world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
-    answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await.unwrap();
     let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
     worker::step(&broker, &world.disputes, &world.agreements).await.unwrap();
     let first = list::receivers(&world.disputes.store, &id).await.unwrap().remove(0);
@@ -436,7 +436,7 @@ async fn a_withdrawal_follows_the_wrong_record_after_a_split() {
     store.write(sql, &[]).await.unwrap();
     store.write("INSERT INTO person_event VALUES ('key-1', 'e1', ''), ('key-2', 'e1', 'mark')", &[]).await.unwrap();
     world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
-    answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await.unwrap();
     worker::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.disputes, &world.agreements).await.unwrap();
     let filed = store.read("SELECT person_key, records FROM person_event WHERE event_id <> 'e1'", &[]).await.unwrap();
     assert_eq!(filed.iter().map(|row| (row.str(0), row.str(1))).collect::<Vec<_>>(), [("key-2", "mark")]);
@@ -451,7 +451,7 @@ async fn does_not_repeat_a_withdrawal_that_the_router_sent() {
     let sql = "UPDATE ledger SET body = json_set(body, '$.withdrawn.m', 'd1') WHERE event_id = 'e2'";
     world.disputes.store.write("DELETE FROM receipt", &[]).await.unwrap();
     world.disputes.store.write(sql, &[]).await.unwrap();
-    answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+    ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await.unwrap();
     let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
     worker::step(&broker, &world.disputes, &world.agreements).await.unwrap();
     let receiver = list::receivers(&world.disputes.store, &id).await.unwrap().remove(0);
@@ -469,13 +469,13 @@ async fn does_not_repeat_a_withdrawal_that_the_router_sent() {
 /// One officer upholds while another rejects. Only the first may succeed.
 #[tokio::test]
 async fn rejects_the_second_of_two_concurrent_answers() {
-    use answer::Answer::{Rejected, Upheld};
+    use ruling::Answer::{Rejected, Upheld};
     let world = Fixture::new().await;
     world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
     for (slug, first, second) in [("p", Upheld, Rejected), ("m", Rejected, Upheld)] {
         let seen = list::find(&world.disputes.store, &world.open(slug).await).await.unwrap();
-        answer::answer_loaded(&world.disputes, &world.agreements, &seen, first, "li", "x").await.unwrap();
-        let late = answer::answer_loaded(&world.disputes, &world.agreements, &seen, second, "wang", "x").await;
+        ruling::answer_loaded(&world.disputes, &world.agreements, &seen, first, "li", "x").await.unwrap();
+        let late = ruling::answer_loaded(&world.disputes, &world.agreements, &seen, second, "wang", "x").await;
         assert_eq!(late.unwrap_err().code, ANSWERED, "{second:?}");
     }
 }

@@ -20,7 +20,7 @@ use ledger::{
 use model::{
     agreements::Agreements,
     clock,
-    event::{ContentHash, DeliveryId, Event, EventId, Occurrence, PartitionKey, SubscriptionId, event::PROVINCE},
+    event::{ContentHash, DeliveryId, Event, EventId, Occurrence, PartitionKey, SubscriptionId, cloud_event::PROVINCE},
 };
 use settings::keys::Keys;
 
@@ -197,7 +197,7 @@ mod tests {
     use super::*;
     use model::{
         agreements::keys::{AgreementKeys, decrypt},
-        event::event::placeholder_event,
+        event::cloud_event::placeholder_event,
     };
 
     const PARTNER: &str = r#"

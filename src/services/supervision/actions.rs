@@ -12,7 +12,7 @@ use settings::keys::Keys;
 use telemetry::log::redact_numbers;
 use versions::repository::facts::{self, AlertAct, AlertChange, AlertTransition, Assignee};
 
-pub use super::list::AlertTask;
+pub use versions::repository::alert_list::AlertTask;
 
 /// The alert is no longer open, or someone else changed it first.
 pub const ALERT_CONFLICT: Code = Code::new(7305);
@@ -185,13 +185,8 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::{
-            list::{AlertFilter, AlertOrder},
-            upgrade::set_missing_due_dates,
-        },
-        *,
-    };
+    use super::{super::upgrade::set_missing_due_dates, *};
+    use versions::repository::alert_list::{AlertFilter, AlertOrder};
 
     use versions::alert_deadline::due_date;
 

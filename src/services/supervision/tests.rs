@@ -3,7 +3,7 @@ use tempfile::TempDir;
 
 use super::{actions, engine::RuleEngine, rule};
 use db::Store;
-use model::{china::keyed_hash::KeyedHash, event::event::placeholder_event, schema::SchemaRegistry};
+use model::{china::keyed_hash::KeyedHash, event::cloud_event::placeholder_event, schema::SchemaRegistry};
 use settings::keys::Keys;
 use versions::facts::{
     self, Fact,

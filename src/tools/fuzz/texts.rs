@@ -17,7 +17,7 @@ use crypto::signature::{
 use files::json::{self, Limits};
 use formats::charset::Charset;
 use model::{
-    event::event::{attributes_of, placeholder_event},
+    event::cloud_event::{attributes_of, placeholder_event},
     schema::DatasetSchema,
 };
 

@@ -215,7 +215,7 @@ async fn cursors_and_file_numbers_are_not_reused_after_a_restore() {
         boxes.acknowledge(&partner, 1).await.unwrap();
         // The partners reached cursor 7 after the backup was taken.
         for _ in 0..2 {
-            assert_eq!(db::restored::record_restore(&store).await.unwrap(), 2);
+            assert_eq!(dispatcher::mailbox::restore::record_restore(&store).await.unwrap(), 2);
         }
         boxes.append(&partner, &batch, 4).await.unwrap().unwrap();
         boxes.append(&new, &other, 1).await.unwrap().unwrap();

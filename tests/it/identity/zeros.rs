@@ -61,7 +61,7 @@ pub(super) async fn startup_indexes_stored_numbers_that_end_in_zeros(database: &
     let mut revisions = Vec::new();
     for _ in 0..2 {
         let index = database.index().await;
-        identity::upgrade::index_zero_numbers(&index).await.unwrap();
+        identity::index::upgrade::index_zero_numbers(&index).await.unwrap();
         assert_eq!(index.by_number(ZEROS).await.unwrap().as_ref(), Some(&hers));
         assert_eq!(index.records(&hers).await.unwrap().len(), 4);
         assert_eq!(count(&store, "identity_event WHERE kind = 'person.merged'").await, 2);

@@ -6,7 +6,7 @@ use adapter::spec::AdapterSpec;
 use async_trait::async_trait;
 use ledger::actor::Actor;
 use model::clock;
-use sources::{Batch, Position, Source, load::held};
+use sources::{Batch, Position, Source, load::held_loads};
 use tokio_util::sync::CancellationToken;
 
 use super::{ADAPTER, Cards, PROGRAM, cards, names};
@@ -124,7 +124,7 @@ async fn release_does_not_wait_for_a_hanging_source(db: Db) {
     system.put("full20170701.csv", cards(0..2));
     system.read().await;
     let loads = system.loads("held").await;
-    assert!(held::release(&system.store, &loads[0], "they have left", Actor::unrecorded("test")).await.unwrap());
+    assert!(held_loads::release(&system.store, &loads[0], "they have left", Actor::unrecorded("test")).await.unwrap());
     let unblock = CancellationToken::new();
     let hanging: Box<dyn Source> = Box::new(HangingSource(unblock.clone()));
     let is_over = async |_: bool| {
@@ -164,7 +164,7 @@ async fn release_does_not_delete_other_keys_than_were_shown(db: Db) {
     }
     for deleted in [0, 10] {
         let held = system.loads("held").await.into_iter().find(|load| load.file.contains("full20170701")).unwrap();
-        assert!(held::release(&system.store, &held, "the county left", Actor::unrecorded("test")).await.unwrap());
+        assert!(held_loads::release(&system.store, &held, "the county left", Actor::unrecorded("test")).await.unwrap());
         system.read().await;
         assert_eq!(system.deleted().await.len(), deleted);
     }
@@ -181,7 +181,7 @@ async fn a_release_deletes_no_more_than_was_shown(db: Db) {
     for (shown, deleted) in [(20, 0), (80, 40)] {
         let held = system.loads("held").await.into_iter().find(|load| load.file.contains("full20170701")).unwrap();
         assert_eq!(held.vanished, shown);
-        assert!(held::release(&system.store, &held, "the county left", Actor::unrecorded("test")).await.unwrap());
+        assert!(held_loads::release(&system.store, &held, "the county left", Actor::unrecorded("test")).await.unwrap());
         system.read().await;
         assert_eq!(system.deleted().await.len(), deleted);
     }

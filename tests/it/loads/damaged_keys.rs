@@ -3,7 +3,7 @@
 use std::fs;
 
 use ledger::actor::Actor;
-use sources::load::held;
+use sources::load::held_loads;
 
 use super::{Cards, cards, names};
 use crate::{
@@ -30,7 +30,7 @@ async fn a_row_that_is_rejected_for_its_key_holds_the_deletions() {
     assert_eq!(hub.dead_letters().await, [["CH-3003"; 4], ["CH-3510"; 4]].concat());
 }
 
-async fn read(system: &Cards, month: u32, first: u32, rows: &[&str]) -> Vec<held::Summary> {
+async fn read(system: &Cards, month: u32, first: u32, rows: &[&str]) -> Vec<held_loads::Summary> {
     system
         .put(&format!("full2017{month:02}01.csv"), cards(first..20).into_iter().chain(rows.iter().map(|row| (*row).to_owned())));
     system.read().await;
@@ -52,7 +52,7 @@ async fn a_row_that_is_rejected_every_month_needs_one_release(db: Db) {
     read(&system, 1, 0, &[]).await;
     assert_eq!(read(&system, 2, 1, &["none,much,"]).await.len(), 1);
     let loads = read(&system, 3, 1, &["none,much,", "C00020,100,"]).await;
-    assert!(held::release(&system.store, &loads[0], "the row is new", Actor::unrecorded("test")).await.unwrap());
+    assert!(held_loads::release(&system.store, &loads[0], "the row is new", Actor::unrecorded("test")).await.unwrap());
     assert!(read(&system, 4, 2, &["none,much,", "C00020,100,"]).await.is_empty());
     assert_eq!(system.deleted().await, names(["C00000", "C00001"]));
     // A second row with that text may be another card.

@@ -25,7 +25,9 @@ async fn a_struck_out_row_is_deleted_only_when_the_load_is_released(db: Db) {
     let dead_letters = dead_letters::list(&system.store, &Filter { limit: 10, ..Filter::default() }).await.unwrap();
     assert!(dead_letters.iter().any(|letter| letter.faults.to_string().contains("CH-3422")));
     let keys = Keys::dry_run();
-    assert!(held::release(&system.store, &system.loads("held").await[0], "cancelled", Actor::new("li", &keys)).await.unwrap());
+    assert!(
+        held_loads::release(&system.store, &system.loads("held").await[0], "cancelled", Actor::new("li", &keys)).await.unwrap()
+    );
     system.read().await;
     assert_eq!(system.deleted().await, names(["C0"]));
 }

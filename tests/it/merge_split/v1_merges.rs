@@ -19,7 +19,7 @@ async fn upgrade_from_format_1(town: &Town) {
     for sql in ["DELETE FROM identity_moved", "UPDATE identity_event SET turn = 0", "UPDATE person_event SET records = '?'"] {
         town.stewardship.store.write(sql, &[]).await.unwrap();
     }
-    identity::upgrade::log_old_merges(&town.stewardship.index).await.unwrap();
+    identity::index::upgrade::log_old_merges(&town.stewardship.index).await.unwrap();
 }
 
 /// Returns the review about two namesakes. The second one has a former and a current number.

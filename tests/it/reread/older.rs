@@ -4,7 +4,7 @@ use std::fs;
 
 use adapter::reread::job::RereadRequest;
 use ledger::actor::Actor;
-use sources::load::held;
+use sources::load::held_loads;
 
 use super::{FAULTY, FILES, FIXED, Fixture, SourceRow, csv};
 use crate::store::{Db, on_both};
@@ -98,8 +98,8 @@ async fn releasing_a_held_load_keeps_keys_recovered_by_a_reread(db: Db) {
     fixture.request_reread(RereadRequest::default()).await.unwrap();
     fixture.run().await;
     assert_eq!(fixture.delivered(), "P000003 P000004");
-    let load = held::list(&fixture.pipeline.store, Some("held"), 10).await.unwrap().remove(0);
-    assert!(held::release(&fixture.pipeline.store, &load, "it has left", Actor::unrecorded("test")).await.unwrap());
+    let load = held_loads::list(&fixture.pipeline.store, Some("held"), 10).await.unwrap().remove(0);
+    assert!(held_loads::release(&fixture.pipeline.store, &load, "it has left", Actor::unrecorded("test")).await.unwrap());
     fixture.run().await;
     assert_eq!(fixture.delivered(), "-P000002");
 }

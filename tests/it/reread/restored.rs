@@ -61,7 +61,7 @@ async fn restore_requests_one_reread(db: Db) {
     };
     fixture.request_reread(RereadRequest::default()).await.unwrap();
     assert_eq!(job_count().await, 1);
-    db::restored::record_restore(store).await.unwrap();
+    dispatcher::mailbox::restore::record_restore(store).await.unwrap();
     assert_eq!(job_count().await, 2);
     job::stop(store, "toy", Actor::unrecorded("")).await.unwrap();
     assert_eq!(job_count().await, 2, "not at each start");
@@ -87,7 +87,7 @@ async fn files_since_the_backup_are_read_before_waiting_ones(db: Db) {
     moved.set_modified(std::time::UNIX_EPOCH).unwrap();
     drop(moved);
     put("c.csv", "2017-10-01 09:00:00", "1.00");
-    db::restored::record_restore(store).await.unwrap();
+    dispatcher::mailbox::restore::record_restore(store).await.unwrap();
     job::after_restore(store, &fixture.pipeline.keys, &[fixture.spec()]).await.unwrap();
     fixture.run().await;
     assert!(fixture.delivered().contains("P000001"));

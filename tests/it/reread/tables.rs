@@ -191,7 +191,7 @@ async fn tables_that_share_their_keys_form_one_full_load() {
     fixture.request_reread(request).await.unwrap();
     fixture.run().await;
     assert_eq!(fixture.delivered(), "");
-    assert_eq!(sources::load::held::count(&fixture.pipeline.store, "toy").await.unwrap(), 1, "one list, one decision");
+    assert_eq!(sources::load::held_loads::count(&fixture.pipeline.store, "toy").await.unwrap(), 1, "one list, one decision");
 }
 
 /// This happens when a restore of the source undoes a deletion.
@@ -316,7 +316,7 @@ async fn rows_removed_from_a_table_are_deleted(db: Db) {
     assert_eq!(list().await, "");
     run(&pool, "DELETE FROM pay WHERE \"NO\" <> 'P000001'").await;
     assert_eq!(list().await, "", "three of four are held");
-    let held = sources::load::held::list(&fixture.pipeline.store, Some("held"), 9).await.unwrap();
+    let held = sources::load::held_loads::list(&fixture.pipeline.store, Some("held"), 9).await.unwrap();
     assert_eq!(held.len(), 1);
     // The release must keep rows that polls brought after the listing: a new one and one that returned.
     for no in ["P000003", "P000007"] {
@@ -325,7 +325,7 @@ async fn rows_removed_from_a_table_are_deleted(db: Db) {
     fixture.run().await;
     assert_eq!(fixture.delivered(), "P000003 P000007");
     let by = ledger::actor::Actor::unrecorded("test");
-    assert!(sources::load::held::release(&fixture.pipeline.store, &held[0], "they have left", by).await.unwrap());
+    assert!(sources::load::held_loads::release(&fixture.pipeline.store, &held[0], "they have left", by).await.unwrap());
     fixture.run().await;
     assert_eq!(fixture.delivered(), "-P000004 -P000005");
     assert!(!fixture.pipeline.books().await.contains("gap"), "{}", fixture.pipeline.books().await);

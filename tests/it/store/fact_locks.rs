@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use db::Backend;
-use model::{china::keyed_hash::KeyedHash, event::event::placeholder_event};
+use model::{china::keyed_hash::KeyedHash, event::cloud_event::placeholder_event};
 use settings::keys::Keys;
 use supervision::engine::RuleEngine;
 use versions::facts::{self, Fact};

@@ -152,7 +152,7 @@ async fn frequent_queries_use_indexes_that_skip_finished_rows() {
         ("delivery/targets/repository.rs", "MIN(name)", "(at>? AND at<?)"),
         ("services/disclosure/repository.rs", "to_date >= $3", "(to_date>?)"),
         ("services/settlement/repository/clearing.rs", "AS numbers", "(after_gap=? AND institution=? AND till=?)"),
-        ("delivery/dispatcher/mailbox/consent.rs", "state = 'ACKED'", "(state=? AND provider=?)"),
+        ("services/verification/repository/queries.rs", "AND delivery_id = '' LIMIT", "(state=?)"),
         ("routing/versions/repository/facts.rs", "WITH RECURSIVE had", "(state=? AND rule>?)"),
         ("routing/versions/repository/facts.rs", "substr(division", "fact_aid (<expr>=?)"),
         ("routing/versions/repository/facts.rs", "GROUP BY system", "INDEX fact_aid"),

@@ -275,7 +275,7 @@ mod tests {
     use async_trait::async_trait;
 
     use super::*;
-    use model::event::{DeliveryId, event::placeholder_event};
+    use model::event::{DeliveryId, cloud_event::placeholder_event};
 
     const HOUR: Duration = Duration::from_secs(3600);
 

@@ -90,7 +90,7 @@ mod tests {
         lane::{Settings, circuit::CircuitBackoff},
         webhook::key_held,
     };
-    use model::event::{DeliveryId, Target, event::placeholder_event};
+    use model::event::{DeliveryId, Target, cloud_event::placeholder_event};
 
     /// A target that fails on every delivery with the key `bad`, and accepts nothing after it in that call.
     struct FailsOnBadKey(Code);

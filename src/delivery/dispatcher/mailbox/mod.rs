@@ -20,6 +20,7 @@ use versions::copies;
 mod consent;
 mod page;
 mod problem;
+pub mod restore;
 pub mod routes;
 mod tokens;
 

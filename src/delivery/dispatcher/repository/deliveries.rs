@@ -179,3 +179,7 @@ pub async fn count_copies_between(store: &Store, partner: &str, from: i64, to: i
     let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
     Ok(store.read(sql, &[partner.into(), from.into(), to.into()]).await?.first().map_or(0, |row| row.int(0)))
 }
+
+/// How long a delivery can be resent, in milliseconds.
+pub const COPY_RETENTION_MS: i64 = 7 * model::clock::DAY_MS;
+

@@ -220,3 +220,31 @@ pub async fn pickup_backlogs(store: &Store) -> Result<Vec<PickupBacklog>, Error>
         .map(|row| PickupBacklog { partner: row.text(0), waiting: row.int(1), since: row.int(2), fetched: row.int(3) })
         .collect())
 }
+
+/// The cursors of a partner's mailbox.
+pub(crate) struct MailboxCursors {
+    pub partner: String,
+    /// The last cursor issued.
+    pub last: i64,
+    pub acknowledged: i64,
+}
+
+/// Locks the head of every mailbox, so that a restore can shift its cursors.
+pub(crate) async fn lock_mailbox_heads(tx: &mut Tx) -> Result<Vec<MailboxCursors>, Error> {
+    let rows = tx.read("UPDATE mailbox_head SET cursor = cursor RETURNING partner, cursor, acknowledged", &[]).await?;
+    Ok(rows.iter().map(|row| MailboxCursors { partner: row.text(0), last: row.int(1), acknowledged: row.int(2) }).collect())
+}
+
+/// Adds `offset` to a partner's mailbox cursors above `after` and up to `until`.
+pub(crate) async fn shift_mailbox_entries(tx: &mut Tx, partner: &str, offset: i64, after: i64, until: i64) -> Result<(), Error> {
+    let sql = "UPDATE mailbox SET cursor = cursor + $2 WHERE partner = $1 AND cursor > $3 AND cursor <= $4";
+    tx.execute(sql, &[partner.into(), offset.into(), after.into(), until.into()]).await.map(drop)
+}
+
+/// Adds `offset` to the cursors of a mailbox's head.
+pub(crate) async fn shift_mailbox_head(tx: &mut Tx, partner: &str, offset: i64) -> Result<(), Error> {
+    let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2, skipped = skipped + $2 WHERE partner = $1";
+    tx.execute(sql, &[partner.into(), offset.into()]).await.map(drop)
+}
+
+

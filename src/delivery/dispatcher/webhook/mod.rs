@@ -39,7 +39,7 @@ use identity::stewardship::notify;
 use model::{
     agreements::partner::Webhook as Settings,
     clock,
-    event::{Attributes, Delivery, Outcome, PartitionKey, Target, event::MEDIA_TYPE},
+    event::{Attributes, Delivery, Outcome, PartitionKey, Target, cloud_event::MEDIA_TYPE},
 };
 use telemetry::trace;
 

@@ -177,7 +177,7 @@ mod tests {
     use super::*;
     use files::json::TOO_LARGE;
     use model::{
-        event::event::MAX_ATTRIBUTE_BYTES,
+        event::cloud_event::MAX_ATTRIBUTE_BYTES,
         schema::{SchemaRegistry, fault::WRONG_LENGTH},
     };
 

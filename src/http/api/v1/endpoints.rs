@@ -21,6 +21,7 @@ use super::{
     wire,
 };
 use db::Store;
+use dispatcher::repository::deliveries::COPY_RETENTION_MS;
 use dispatcher::{
     egress::address::check_url,
     repository::deliveries::{count_copies_between, nth_copy_time},
@@ -32,7 +33,6 @@ use model::{
     clock,
 };
 use redelivery::repository::{ReplayRange, has_replay_before, request_replay};
-use retention::expiry::COPY_RETENTION_MS;
 use targets::repository::{self, RegisteredEndpoint};
 
 /// ID of the endpoint that every partner has: its mailbox, or the transport in its partner file.

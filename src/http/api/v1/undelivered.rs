@@ -4,8 +4,9 @@
 use super::{
     Api, Caller, format_time, page,
     problem::{PARAMETER, Problem},
-    wire::{self, Delivery, DeliveryList},
+    wire,
 };
+use crate::wire::{Delivery, DeliveryList};
 use bus::Queue;
 use db::Error;
 use dead_letters::{

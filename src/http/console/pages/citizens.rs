@@ -222,7 +222,7 @@ pub(super) async fn in_scope(console: &Console, viewer: &Viewer, keys: &str) -> 
 /// Returns whether any event of the person has a division that satisfies `is_visible`. All events are checked, because after a
 /// move only the latest may belong to the new county.
 async fn has_a_record(store: &Store, keys: &str, is_visible: impl Fn(&str) -> bool) -> Result<bool, db::Error> {
-    let event_ids = ledger::arrival::events_with_records_of_persons(store, keys).await?;
+    let event_ids = ledger::repository::arrival::events_with_records_of_persons(store, keys).await?;
     for page in event_ids.chunks(EVENTS_PER_QUERY) {
         let events: Vec<&str> = page.iter().map(String::as_str).collect();
         if divisions(store, &events).await?.values().any(|division| is_visible(division)) {

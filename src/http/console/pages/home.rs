@@ -20,11 +20,9 @@ use community::deadlines;
 use db::{Error, Store};
 use disputes::list::{self, Dispute};
 use model::clock;
-use supervision::{
-    actions::AlertTask,
-    list::{AlertFilter, AlertOrder, AlertTotals},
-};
+use supervision::actions::AlertTask;
 use todo::{MAX_LOADED, SHOWN, disasters, dispute, failures, reviews, reviews_due, soonest, todo_caption, todo_table};
+use versions::repository::alert_list::{AlertFilter, AlertOrder, AlertTotals};
 
 /// Maximum number of health problems listed by name.
 const MAX_NAMED: usize = 6;

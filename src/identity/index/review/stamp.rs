@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use super::answer::DECIDED;
-use crate::index::StoreIndex;
-use crate::repository::{self, Reader};
+use super::decision::DECIDED;
+use crate::{
+    index::StoreIndex,
+    repository::{self, Reader},
+};
 use crypto::sha::{framed, sha256};
 use db::Tx;
 use errors::Fault;

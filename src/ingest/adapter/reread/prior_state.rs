@@ -279,7 +279,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use model::{clock, event::event::placeholder_event};
+    use model::{clock, event::cloud_event::placeholder_event};
 
     /// The audit must not report such a record as missing, and a reread must not deliver it.
     #[tokio::test]

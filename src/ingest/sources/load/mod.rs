@@ -17,7 +17,7 @@ use model::clock;
 
 mod batch_keys;
 mod damaged_keys;
-pub mod held;
+pub mod held_loads;
 pub mod key_store;
 mod late_files;
 pub mod reappeared;

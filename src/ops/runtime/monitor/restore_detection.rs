@@ -82,7 +82,7 @@ pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
             code = %ROLLED_BACK,
             "the database was rolled back and is treated as restored: follow `What to repeat` in docs/backup.md now"
         );
-        Box::pin(restored::record_restore(store)).await?;
+        Box::pin(dispatcher::mailbox::restore::record_restore(store)).await?;
         Box::pin(DatabaseMarker::of(store)).await?.write(data).await;
     }
     Ok(())

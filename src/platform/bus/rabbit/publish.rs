@@ -19,7 +19,7 @@ use super::{
     topology::{NOWHERE_KEY, Names, PARTITION_HEADER, PRIORITY_KEY},
 };
 use crate::{Confirm, Error, Message, Route};
-use model::event::event::MEDIA_TYPE;
+use model::event::cloud_event::MEDIA_TYPE;
 
 /// The AMQP delivery mode for persistent messages, which survive a broker restart.
 const PERSISTENT: u8 = 2;

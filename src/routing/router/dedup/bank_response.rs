@@ -6,7 +6,7 @@ use crate::Item;
 use db::{Error, Store};
 use model::{
     clock,
-    event::{Event, Quality, event::QualityLevel},
+    event::{Event, Quality, cloud_event::QualityLevel},
 };
 use versions::repository::objects;
 

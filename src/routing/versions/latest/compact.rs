@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{PackLocation, Packer, RECORDS_PER_PACK, STEP, micros, number, open_pack, skip_damaged};
 use crate::repository::objects::{self, Relocation};
 use db::{Error, Store, Tx, process};
-use model::event::event::attributes_of;
+use model::event::cloud_event::attributes_of;
 use settings::keys::Keys;
 
 /// Packs with fewer records than this are small. They are merged once there are this many of them.

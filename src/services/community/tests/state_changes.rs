@@ -353,7 +353,7 @@ async fn notifications_after_a_restore_get_new_ids_and_sequences() {
         let dir = tempfile::tempdir().unwrap();
         let services = test_services(dir.path()).await;
         if is_restored {
-            db::restored::record_restore(&services.store).await.unwrap();
+            db::restored::begin_restore(&services.store).await.unwrap().0.commit().await.unwrap();
         }
         let id = report(&services, &[("ACCEPTED", 3)]).await.id;
         notifications.push(last_notification(&services, "platform-community", &id).await);

@@ -9,8 +9,8 @@ async fn a_newer_record_replaces_a_withdrawal_that_was_never_attempted() {
         world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
         let id = world.open("p").await;
         world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
-        let outcome = answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
-        assert_eq!(outcome, answer::AnswerOutcome::Answered);
+        let outcome = ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await.unwrap();
+        assert_eq!(outcome, ruling::AnswerOutcome::Answered);
         if attempted {
             let timing_out = Broker(AtomicUsize::new(0), Confirm::TimedOut);
             assert!(worker::step(&timing_out, &world.disputes, &world.agreements).await.is_err());
@@ -27,7 +27,7 @@ async fn a_newer_record_replaces_a_withdrawal_that_was_never_attempted() {
             assert_eq!((kinds[0], closed, published), (("m", "version", "received"), 1, 0));
         }
         // A repeated answer is rejected, and nothing is done twice.
-        let repeated = answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await;
+        let repeated = ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await;
         assert_eq!(repeated.unwrap_err().code, ANSWERED);
         assert_eq!(worker::step(&broker, &world.disputes, &world.agreements).await.unwrap(), 0);
         assert_eq!(broker.0.load(Ordering::SeqCst), published);
@@ -42,7 +42,7 @@ async fn a_concurrently_waived_withdrawal_is_either_unsent_or_counted() {
         world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
         let id = world.open("p").await;
         world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
-        answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "").await.unwrap();
+        ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await.unwrap();
         let waives = format!(
             "CREATE TRIGGER waives {when} UPDATE OF delivery_id ON dispute_receiver WHEN new.state = 'due' \
              BEGIN UPDATE dispute_receiver SET state = 'waived' WHERE subscription = new.subscription; {then} END"
@@ -65,14 +65,14 @@ async fn a_record_found_unchanged_stays_unchanged_after_its_copies_expire() {
     world.route_version("e2", 2, &["p"], &[("p", "张伟")]).await;
     worker::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.disputes, &world.agreements).await.unwrap();
     world.disputes.store.write("DELETE FROM partner_sent", &[]).await.unwrap();
-    let uphold = || answer::answer(&world.disputes, &world.agreements, &id, answer::Answer::Upheld, "desk", "");
-    assert_eq!(uphold().await.unwrap(), answer::AnswerOutcome::Unchanged);
+    let uphold = || ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "");
+    assert_eq!(uphold().await.unwrap(), ruling::AnswerOutcome::Unchanged);
     for (repetition, sequence) in [("e2b", 3), ("e2c", 4)] {
         world.route_version(repetition, sequence, &[], &[]).await;
         worker::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.disputes, &world.agreements).await.unwrap();
-        assert_eq!(uphold().await.unwrap(), answer::AnswerOutcome::Unchanged, "{repetition}");
+        assert_eq!(uphold().await.unwrap(), ruling::AnswerOutcome::Unchanged, "{repetition}");
     }
     world.route_version("e3", 5, &["p"], &[("p", "张玮")]).await;
     world.disputes.store.write("DELETE FROM partner_sent", &[]).await.unwrap();
-    assert_eq!(uphold().await.unwrap(), answer::AnswerOutcome::Answered);
+    assert_eq!(uphold().await.unwrap(), ruling::AnswerOutcome::Answered);
 }

@@ -19,7 +19,7 @@ use model::{
     clock,
     event::{
         ContentHash, Event, EventId, PartitionKey,
-        event::{Quality, QualityLevel},
+        cloud_event::{Quality, QualityLevel},
         id::{digest, unlike_numbers},
     },
 };

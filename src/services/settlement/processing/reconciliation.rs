@@ -15,7 +15,7 @@ use crate::{
 };
 use db::Tx;
 use errors::Fault;
-use model::{china::text::compact_upper, event::event::MAX_ATTRIBUTE_BYTES};
+use model::{china::text::compact_upper, event::cloud_event::MAX_ATTRIBUTE_BYTES};
 
 /// One settlement in an institution's daily file.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]

@@ -13,7 +13,7 @@ use crate::{
 };
 use model::{
     china::resident_id::has_identity_number,
-    event::event::PROVINCE,
+    event::cloud_event::PROVINCE,
     schema::{DatasetSchema, Field},
 };
 

@@ -20,10 +20,8 @@ use crate::{
     view::{self, Cell, Form, Input, Page, Part, division_name},
 };
 use errors::Fault;
-use supervision::{
-    actions::AlertTask,
-    list::{AlertFilter, MAX_RESULTS},
-};
+use supervision::actions::AlertTask;
+use versions::repository::alert_list::{AlertFilter, MAX_RESULTS};
 
 /// Index of the name column. Names are encrypted, so the column cannot be sorted or searched.
 const UNSORTABLE_COLUMNS: &[usize] = &[2];

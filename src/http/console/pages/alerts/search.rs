@@ -11,10 +11,8 @@ use crate::{
 };
 use disaster::stem;
 use model::china::{division, money, text::visible_text};
-use supervision::{
-    actions::AlertTask,
-    list::{self, AlertFilter, AlertOrder, SearchMatches, SortColumn},
-};
+use supervision::{actions::AlertTask, list};
+use versions::repository::alert_list::{AlertFilter, AlertOrder, SearchMatches, SortColumn};
 
 /// Severity levels in sort order, most severe first.
 const SEVERITIES: [&str; 3] = ["high", "medium", "low"];

@@ -23,9 +23,8 @@ use super::{
 };
 use auth::role::Permission;
 use disputes::{
-    Claim, Disputant, DisputeStore, DisputeTarget,
-    answer::{self, Answer},
-    open,
+    Claim, Disputant, DisputeStore, DisputeTarget, open,
+    ruling::{self, Answer},
 };
 use errors::Fault;
 use ledger::line;
@@ -61,7 +60,7 @@ pub(in super::super::super) async fn reply(
         }
         let disputes = dispute_store_for(&console, &form);
         let _guard = console.ledger_lock.lock().await;
-        answer::answer_loaded(&disputes, &console.hub.agreements, &dispute, decision, &form.viewer.name, form.fields.reason()?)
+        ruling::answer_loaded(&disputes, &console.hub.agreements, &dispute, decision, &form.viewer.name, form.fields.reason()?)
             .await
             .map(drop)
     };

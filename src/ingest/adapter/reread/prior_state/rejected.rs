@@ -70,7 +70,7 @@ mod tests {
         super::{PriorState, RecordLookup},
         *,
     };
-    use model::event::event::placeholder_event;
+    use model::event::cloud_event::placeholder_event;
 
     #[tokio::test]
     async fn rejected_record_beyond_the_first_page_is_replaced_once() {
