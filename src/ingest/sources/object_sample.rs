@@ -23,4 +23,3 @@ pub enum SampleRows {
     /// A raw response that contains the rows.
     Document(Vec<u8>),
 }
-

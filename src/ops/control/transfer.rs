@@ -113,4 +113,3 @@ async fn copy(old: &mut Tx, new: &mut Tx, table: &str) -> Result<u64, Error> {
     repository::analyze(new, table).await?;
     Ok(moved)
 }
-

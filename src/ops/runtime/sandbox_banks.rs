@@ -39,4 +39,3 @@ impl Sandbox {
         Ok(())
     }
 }
-

@@ -29,4 +29,3 @@ pub(super) async fn sync(store: &Store, keys: &Keys, agreements: &Agreements) ->
     versions::repository::partners::add(store, &missing, &upgraded).await?;
     versions::repository::partners::all(store).await
 }
-

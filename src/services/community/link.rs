@@ -276,4 +276,3 @@ pub(super) fn id_of(object: &str, salt: &str) -> String {
     let digest = Sha256::new().chain_update("matter\n").chain_update(object).chain_update(salt).finalize();
     format!("sm_{}", unlike_numbers(&digest[..12]))
 }
-

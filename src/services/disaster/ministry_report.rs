@@ -103,5 +103,3 @@ fn newest(reports: &[Report], is_verified: impl Fn(&Report) -> bool) -> Vec<&Rep
     }
     last
 }
-
-

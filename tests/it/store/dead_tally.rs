@@ -39,7 +39,10 @@ async fn rejected(store: &Store) -> Vec<(Vec<String>, i64)> {
 /// Compares the status page, the gauge and reconciliation with a full count.
 async fn compare(store: &Store) {
     let all = "SELECT code, stage, state, COUNT(*) FROM dead GROUP BY code, stage, state";
-    assert_eq!(read(store, &statement("routing/dead_letters/repository.rs", "dead_tally GROUP"), 3).await, read(store, all, 3).await);
+    assert_eq!(
+        read(store, &statement("routing/dead_letters/repository.rs", "dead_tally GROUP"), 3).await,
+        read(store, all, 3).await
+    );
     let open = "SELECT stage, state, COUNT(*) FROM dead WHERE state IN ('parked', 'rejected') GROUP BY stage, state";
     assert_eq!(read(store, &statement("routing/dead_letters/repository.rs", "dead_tally"), 2).await, read(store, open, 2).await);
     let rejected_rows =

@@ -182,4 +182,3 @@ pub async fn count_copies_between(store: &Store, partner: &str, from: i64, to: i
 
 /// How long a delivery can be resent, in milliseconds.
 pub const COPY_RETENTION_MS: i64 = 7 * model::clock::DAY_MS;
-

@@ -246,5 +246,3 @@ pub(crate) async fn shift_mailbox_head(tx: &mut Tx, partner: &str, offset: i64) 
     let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2, skipped = skipped + $2 WHERE partner = $1";
     tx.execute(sql, &[partner.into(), offset.into()]).await.map(drop)
 }
-
-

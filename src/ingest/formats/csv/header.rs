@@ -123,4 +123,3 @@ pub fn merge_header_lines(above: &[String], names: &[String]) -> Vec<String> {
     };
     names.iter().enumerate().map(name).collect()
 }
-

@@ -113,4 +113,3 @@ impl SpanTiming {
 fn now() -> u64 {
     u64::try_from(clock::now().unix_timestamp_nanos()).unwrap_or_default()
 }
-
