@@ -28,13 +28,13 @@ const MAX_DURATION: Duration = Duration::from_secs(365_000 * 86_400);
 /// The offset of the hub's clock from the system clock, in seconds. Non-zero only in a sandbox.
 static SANDBOX_OFFSET: AtomicI64 = AtomicI64::new(0);
 
-/// Returns the current time in China Standard Time, including any sandbox offset.
+/// Returns the current time in China Standard Time. In a sandbox, it includes the time by which the clock was moved forward.
 pub fn now() -> OffsetDateTime {
     system_now().saturating_add(time::Duration::seconds(SANDBOX_OFFSET.load(Ordering::Relaxed)))
 }
 
-/// Returns the system time without the sandbox offset. Signatures are verified against it, because signers do not know the
-/// offset.
+/// Returns the system time in China Standard Time, even if a sandbox has moved the hub's clock forward. Signatures are verified
+/// against it, because signers do not know that offset.
 #[allow(clippy::disallowed_methods, reason = "the one place that reads the machine's clock")]
 pub fn system_now() -> OffsetDateTime {
     in_china(OffsetDateTime::now_utc())

@@ -9,7 +9,7 @@ use std::{borrow::Borrow, fmt, ops::Deref, sync::Arc};
 pub struct Opaque<T>(Arc<dyn Borrow<T> + Send + Sync>);
 
 impl<T: Send + Sync + 'static> Opaque<T> {
-    /// The value is dropped with the last clone.
+    /// Wraps `value`, which is dropped with the last clone.
     pub fn new(value: T) -> Self {
         Self(Arc::new(value))
     }

@@ -75,7 +75,7 @@ impl<'a> Section<'a> {
         self.table.get(key)
     }
 
-    /// The keys and values as written, for tables whose keys are data.
+    /// Iterates over the table's keys, each with its byte range in the file and its value. For tables whose keys are data.
     pub fn entries(&self) -> impl Iterator<Item = (&'a str, Range<usize>, &'a Spanned<DeValue<'a>>)> {
         self.table.iter().map(|(key, value)| (key.get_ref().as_ref(), key.span(), value))
     }
@@ -96,7 +96,7 @@ impl<'a> Section<'a> {
         self.report_error(self.report.dialect.invalid, key, format!("`{key}` of {} is invalid", self.name), expected);
     }
 
-    /// Reads a required, non-blank string.
+    /// Reads the required, non-blank string under `key`. Reports an error and returns `None` if it is missing or invalid.
     pub fn text(&self, key: &str) -> Option<String> {
         if self.get(key).is_none() {
             self.missing(key, "a string");
@@ -112,7 +112,8 @@ impl<'a> Section<'a> {
         text.map(|text| if self.report.dialect.trims_strings { text.trim() } else { text }.to_owned())
     }
 
-    /// Reads an integer within `range`. Returns `default` if it is missing or invalid.
+    /// Reads the integer under `key`. Returns `default` if it is missing, and also reports an error if it is invalid or outside
+    /// `range`.
     pub fn number(&self, key: &str, range: std::ops::RangeInclusive<u32>, default: u32) -> u32 {
         let Some(value) = self.get(key) else { return default };
         let number = value.get_ref().as_integer().and_then(|number| u32::from_str_radix(number.as_str(), number.radix()).ok());
@@ -144,7 +145,8 @@ impl<'a> Section<'a> {
         texts
     }
 
-    /// Reads a required, non-empty list of strings.
+    /// Reads the required, non-empty list of strings under `key`. Reports an error and returns `None` if it is missing or
+    /// invalid.
     pub fn required_texts(&self, key: &str) -> Option<Vec<String>> {
         const EXPECTED: &str = "a list of strings, such as [\"a\", \"b\"]";
         let Some(value) = self.get(key) else {
@@ -179,7 +181,8 @@ impl<'a> Section<'a> {
         plain_table(self.table)
     }
 
-    /// Reads a required date, given as a string or a TOML date.
+    /// Reads the required date under `key`, given as a string or a TOML date. Reports an error and returns `None` if it is
+    /// missing or invalid.
     pub fn date(&self, key: &str) -> Option<Date> {
         let Some(value) = self.get(key) else {
             self.missing(key, "a date such as 2017-07-01");
@@ -197,7 +200,8 @@ impl<'a> Section<'a> {
         day
     }
 
-    /// Reads a duration such as `500ms`, `10s`, `2m` or `1h`, between 1 ms and `max`.
+    /// Reads a duration such as `500ms`, `10s`, `2m` or `1h`, between 1 ms and `max`. Returns `default` if `key` is missing,
+    /// and also reports an error if its value is invalid.
     pub fn duration(&self, key: &str, default: Duration, max: Duration) -> Duration {
         let Some(value) = self.get(key) else { return default };
         let duration = value.get_ref().as_str().and_then(clock::duration);
@@ -207,7 +211,8 @@ impl<'a> Section<'a> {
         })
     }
 
-    /// The table under `key`.
+    /// Returns the table under `key`, and reports each of its keys that is not in `known`. Returns `None` if it is missing or,
+    /// with an error, not a table.
     pub fn section(&self, key: &str, known: &[&str]) -> Option<Section<'a>> {
         let value = self.get(key)?;
         let Some(table) = value.get_ref().as_table() else {
@@ -227,7 +232,7 @@ impl<'a> Section<'a> {
         Some(Section { report: self.report, table, name: format!("[{key}]"), span: value.span() })
     }
 
-    /// The tables under `[[key]]`.
+    /// Returns the tables under `[[key]]`, and reports each of their keys that is not in `known`.
     pub fn sections(&self, key: &str, known: &[&str]) -> Vec<Section<'a>> {
         let Some(value) = self.get(key) else { return Vec::new() };
         if !value.get_ref().as_array().is_some_and(|list| list.iter().all(|item| item.get_ref().as_table().is_some())) {
@@ -248,7 +253,8 @@ impl<'a> Section<'a> {
     }
 }
 
-/// Adds the closest known name to an error as a hint. If none is close, lists all names when there are at most 30.
+/// Adds a "did you mean" hint to `fault`, with the name in `known` that is closest to `name`. If none is close, lists all known
+/// names when there are at most 30.
 pub fn with_suggestion(fault: Fault, name: &str, known: &[&str]) -> Fault {
     match nearest(name, known) {
         Some(other) => fault.hint(format!("did you mean `{other}`?")),

@@ -48,8 +48,8 @@ tokio::task_local! {
     static POLL_REQUESTED_AT: Option<Instant>;
 }
 
-/// Runs one poll of a system. If an operator requested it (`requested_at`), each account that was rejected before that time gets
-/// one attempt without backoff.
+/// Runs `poll`, one poll of a source system. If an operator requested it at `requested_at`, each account whose login was
+/// rejected before that time gets one attempt without backoff.
 pub fn in_poll_scope<F: Future>(requested_at: Option<Instant>, poll: F) -> TaskLocalFuture<Option<Instant>, F> {
     POLL_REQUESTED_AT.scope(requested_at, poll)
 }
@@ -109,8 +109,9 @@ impl Account {
         Self { state, user: user.into(), is_rejection, backoff_minutes: PASSWORD_BACKOFF_MINUTES }
     }
 
-    /// Returns the account of an object that sends its password or token with each request. Any change of the options resets
-    /// the backoff. Each object has its own backoff, so that one forbidden path does not block the others.
+    /// Returns the account of a source object (such as an API endpoint) that sends its password or token with each request. Any
+    /// change of the options resets the backoff. Each object has its own backoff, so that one forbidden path does not block the
+    /// others.
     pub(super) fn for_request_auth(source: &toml::Table, object: &ObjectOptions, is_rejection: IsLoginRejection) -> Self {
         Self {
             backoff_minutes: REQUEST_BACKOFF_MINUTES,
@@ -134,7 +135,8 @@ impl Account {
         self.state.has_worked.load(Ordering::Relaxed)
     }
 
-    /// Runs `login` unless the account is still in backoff, and records a rejection. `login` must have its own timeout.
+    /// Runs `login`, and starts or extends the backoff if the server rejects it. During the backoff, returns the last rejection
+    /// as an error without trying. `login` must have its own timeout.
     pub(super) async fn log_in<T>(&self, login: BoxFuture<'_, Result<T, Error>>) -> Result<T, Error> {
         let mut last = self.state.last.lock().await;
         if matches!(*last, LastLogin::Untried)

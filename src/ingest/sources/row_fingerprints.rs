@@ -22,7 +22,8 @@ pub struct RowFingerprints {
 }
 
 impl RowFingerprints {
-    /// Starts a page or a run of pages, and clears the map if it is too large. The next poll fills it again.
+    /// Prepares for a new page of rows, or several consecutive pages: forgets the previous row, and all fingerprints if there
+    /// are too many. The next poll collects them again.
     pub fn start_page(&mut self) {
         self.previous_row = None;
         if self.last.len() > 4 * CAPACITY {
@@ -30,8 +31,8 @@ impl RowFingerprints {
         }
     }
 
-    /// Returns whether a row's content differs from when it was last seen. Of consecutive rows with the same watermark and
-    /// key, only the first counts.
+    /// Stores a row's content fingerprint, and returns whether it differs from the last one seen for the same watermark and
+    /// key. An unseen row gives `false`. Of consecutive rows with the same watermark and key, only the first counts.
     pub fn has_changed(&mut self, watermark: &str, key: &[String], fingerprint: u64) -> bool {
         let row = FxBuildHasher.hash_one((watermark, key));
         self.previous_row.replace(row) != Some(row) && self.last.insert(row, fingerprint).is_some_and(|last| last != fingerprint)

@@ -9,7 +9,8 @@ use errors::{Code, Fault};
 /// A secret is missing: the variable is not set, or the file cannot be read.
 pub const SECRET_MISSING: Code = Code::new(2007);
 
-/// Replaces every `${NAME}` and every `{ file = … }` in `table`.
+/// Returns a copy of `table` in which every `${NAME}` is replaced by that environment variable, and every `{ file = … }` by
+/// that file's content.
 ///
 /// # Errors
 /// Returns an error for each missing variable or file. Messages never contain values.

@@ -50,7 +50,8 @@ impl WatermarkFormat {
         matches!(self, Self::Integer | Self::RowVersion)
     }
 
-    /// Formats units as a watermark in the style of `like`, a sample value from the same source.
+    /// Formats Unix milliseconds or a counter value as a watermark in the style of `like`, a sample value from the same source.
+    /// Returns `None` for text watermarks and times out of range.
     pub fn format_units(self, units: i64, like: &str) -> Option<String> {
         match self {
             // Pad to the sample's width. In a text column `005020` sorts before `4019`, and `1510` before `509`.
@@ -89,8 +90,8 @@ pub fn with_china_offset(text: &str) -> Option<String> {
     format_like(timestamp(stamp)?, "2017-07-03 09:00:00.000+08:00")
 }
 
-/// Formats a time with the separator, fraction and zone of `like`. Without its zone, a server would read it as its own local
-/// time.
+/// Formats a time with the separator, fraction and time zone of the sample timestamp `like`. Without the zone, a server would
+/// read the result as its own local time.
 fn format_like(moment: OffsetDateTime, like: &str) -> Option<String> {
     let (stamp, zone) = split_zone(like).unwrap_or((like, clock::CHINA));
     let moment = moment.checked_to_offset(zone)?;

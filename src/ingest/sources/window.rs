@@ -42,7 +42,7 @@ impl DedupWindow {
         Value::Object(self.rows.chunk_by(|one, next| one.0 == next.0).map(member).collect())
     }
 
-    /// Adds a row. Returns false if it was already present.
+    /// Adds the row with the watermark `units` and the fingerprint `print`. Returns `false` if it was already in the window.
     pub fn insert(&mut self, units: i64, print: u64) -> bool {
         let Err(at) = self.rows.binary_search(&(units, print)) else { return false };
         self.rows.insert(at, (units, print));
@@ -70,7 +70,7 @@ impl DedupWindow {
     }
 }
 
-/// Formats like `{:016x}`, but several times faster.
+/// Formats a row fingerprint as 16 hex digits, like `{:016x}` but several times faster.
 fn hex_of(print: u64) -> [u8; 16] {
     std::array::from_fn(|at| b"0123456789abcdef"[(print >> (60 - 4 * at)) as usize & 15])
 }

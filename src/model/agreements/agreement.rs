@@ -62,7 +62,7 @@ pub enum DisclosureMode {
 }
 
 impl DisclosureMode {
-    /// As written in partner files.
+    /// Returns the mode's name as written in partner files.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Recorded => "recorded",
@@ -120,7 +120,7 @@ impl Agreement {
         (self.valid_to - today).whole_days()
     }
 
-    /// Returns whether the agreement is in force on that day.
+    /// Returns whether the agreement is in force on `today`.
     pub fn is_valid(&self, today: Date) -> bool {
         self.valid_from <= today && today <= self.valid_to
     }
@@ -131,7 +131,7 @@ impl Agreement {
         WARNINGS.into_iter().rev().find(|step| (0..=*step).contains(&left))
     }
 
-    /// Returns the agreement's status on that day as JSON, for the partner API and the command line.
+    /// Returns the agreement's terms and its validity on `today` as JSON, for the partner API and the command line.
     pub fn status_json(&self, today: Date) -> Value {
         json!({
             "id": self.id,
@@ -148,15 +148,16 @@ impl Agreement {
         })
     }
 
-    /// Decides whether the event may be delivered under this agreement on that day.
+    /// Decides whether the event may be delivered under this agreement on `today`, and if not, why.
     ///
-    /// A delete often has only its key, so a missing `where` field counts as a match. A partner that keeps a deleted record
-    /// is worse than one that receives an unknown key.
+    /// A delete event often has only its key, so a field of the `where` filter that it lacks counts as a match. A partner that
+    /// keeps a deleted record is worse than one that receives an unknown key.
     pub fn evaluate(&self, event: &Event, today: Date) -> AgreementVerdict {
         self.evaluate_partial(event, event.is_deletion(), today)
     }
 
-    /// Like [`Self::evaluate`]. If `partial` is set, a field that the record lacks counts as a match.
+    /// Decides whether the event may be delivered under this agreement on `today`. If `partial` is set, a `where` or `own`
+    /// filter field that the record lacks counts as a match.
     pub(super) fn evaluate_partial(&self, event: &Event, partial: bool, today: Date) -> AgreementVerdict {
         if event.dataset_name() != self.dataset {
             AgreementVerdict::OtherDataset
@@ -177,8 +178,8 @@ impl Agreement {
         }
     }
 
-    /// Returns whether a matching delete matches only because a `where` or `own` field is null. The field may always have
-    /// been null, so this alone is no reason to notify a partner.
+    /// Returns whether a delete event that this agreement covers matches only because a `where` or `own` filter field is null.
+    /// The field may always have been null, so this alone is no reason to notify a partner.
     pub(super) fn matches_only_by_null(&self, deletion: &Event) -> bool {
         let record = &deletion.data.record;
         let differs = |field: &str, wanted: &Value| fits(record, field, wanted) == Some(false);
@@ -192,7 +193,8 @@ impl Agreement {
     }
 }
 
-/// Returns whether the field has the wanted value, or is absent from a `partial` record.
+/// Returns whether the record's dotted `field` has the `wanted` value. If `partial` is set, a missing or null field matches
+/// too.
 fn admits(record: &Value, field: &str, wanted: &Value, partial: bool) -> bool {
     fits(record, field, wanted) == Some(true) || partial && !has_value(record, field)
 }

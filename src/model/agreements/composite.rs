@@ -99,7 +99,8 @@ impl Composite {
         Self { fields, parts, kinds: &[], matches }
     }
 
-    /// Whether this agreement covers records with such a key, and hides a value that the key contains.
+    /// Returns whether `agreement` covers records that have this composite key, and withholds a field value that the key
+    /// contains.
     fn is_withheld_by(&self, agreement: &Agreement) -> bool {
         let (dataset, parts) = self.parts;
         let only_kind = agreement.filter.iter().find(|(field, _)| field == "kind").and_then(|(_, kind)| kind.as_str());
@@ -109,7 +110,8 @@ impl Composite {
     }
 }
 
-/// The fields of `agreement` that would reveal a value which one of the partner's agreements (`all`) withholds.
+/// Returns the readable key fields of `agreement` whose content would reveal a value that one of the partner's agreements
+/// (`all`) withholds. Each comes with the description of its composite key.
 pub(super) fn revealing_fields(agreement: &Agreement, all: &[Agreement]) -> Vec<(&'static str, &'static Composite)> {
     let mut found = Vec::new();
     for composite in COMPOSITES.iter().filter(|composite| all.iter().any(|other| composite.is_withheld_by(other))) {
@@ -120,14 +122,16 @@ pub(super) fn revealing_fields(agreement: &Agreement, all: &[Agreement]) -> Vec<
     found
 }
 
-/// Whether the agreement shows the source's key in plain form. In a custom dataset the agreement's `key` names that field.
+/// Returns whether the agreement already shows, in plain form, the fields that hold a record's key in its source system. In a
+/// custom dataset the agreement's `key` names those fields.
 pub(super) fn shows_source_key(agreement: &Agreement) -> bool {
     let known = SUBJECT_FIELDS.iter().find(|(dataset, _)| *dataset == agreement.dataset).map(|(_, fields)| *fields);
     let mut fields = known.unwrap_or_default().iter().copied().chain(agreement.plan.key()).peekable();
     fields.peek().is_some() && fields.all(|field| agreement.fields.get(field) == Some(&Form::Plain))
 }
 
-/// Whether the partner learns the value of a field: from the record, from the agreement's `where`, or from the `division` attribute.
+/// Returns whether the partner learns the value of `field`: from the delivered record, from the agreement's `where` filter, or,
+/// for the county, from the event's `division` attribute.
 fn discloses(agreement: &Agreement, field: &str) -> bool {
     is_readable(agreement, field)
         || agreement.filter.iter().any(|(filtered, _)| filtered == field)
@@ -142,7 +146,8 @@ fn may_have_birth_date(number: &str) -> bool {
     without_birth_date(number) != number
 }
 
-/// Matches numbers that begin like `220171UD201707`.
+/// Returns whether a case or payment number begins with a county code, letters for the kind of assistance, and a month, like
+/// `220171UD201707`.
 fn has_county_kind_and_month(number: &str) -> bool {
     let starts_with_digits = |text: &str| text.as_bytes().get(..6).is_some_and(|start| start.iter().all(u8::is_ascii_digit));
     let Some(rest) = number.get(6..).filter(|_| starts_with_digits(number)) else { return false };

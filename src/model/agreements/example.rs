@@ -8,7 +8,7 @@ use crate::clock;
 /// The year in which the shipped agreements expire.
 const TERM: i32 = 2027;
 
-/// Returns a shipped partner file with its agreements extended to at least the end of next year.
+/// Returns the text of a shipped example partner file with its agreements extended to at least the end of next year.
 pub fn renewed(file: &str) -> String {
     renewed_in(file, clock::today().year())
 }

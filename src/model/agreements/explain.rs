@@ -28,7 +28,8 @@ pub struct Explanation {
 }
 
 impl Agreements {
-    /// Evaluates every agreement on the event's dataset, and reports whether it applies and how each field is treated.
+    /// Evaluates each partner's sharing agreements for the event's dataset. Reports for each whether it applies on `today`, and
+    /// how each field is disclosed or why it is withheld.
     pub fn explain(&self, event: &Event, today: Date) -> Vec<Explanation> {
         let dataset = event.dataset();
         let mut lines = Vec::new();

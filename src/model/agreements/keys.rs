@@ -31,7 +31,8 @@ impl fmt::Debug for AgreementKeys {
 }
 
 impl AgreementKeys {
-    /// Creates the keys from 32 random bytes. `${NAME}` is read from the environment.
+    /// Creates the key store from a master key of 32 random bytes. `${NAME}` variables in partner files are read from the
+    /// environment.
     pub fn new(master: [u8; 32]) -> Self {
         Self { master: SecretBox::new(Box::new(master)), lookup: Box::new(|name| env::var(name).ok()) }
     }
@@ -47,7 +48,7 @@ impl AgreementKeys {
         SecretString::from(STANDARD.encode(self.derive("data", partner)))
     }
 
-    /// The value of an environment variable named in a partner file.
+    /// Returns the value of an environment variable named in a partner file, or `None` if it is unset or blank.
     pub(super) fn variable(&self, name: &str) -> Option<SecretString> {
         (self.lookup)(name).filter(|text| !text.trim().is_empty()).map(SecretString::from)
     }
@@ -95,20 +96,22 @@ impl fmt::Debug for PartnerKeys {
 }
 
 impl PartnerKeys {
-    /// Returns the HMAC-SHA256 as 64 hex digits. Equal values give equal hashes in every field, so the partner can join on
-    /// them.
+    /// Returns the HMAC-SHA256 of `text` under this partner's hash key, as 64 hex digits. Equal values give equal hashes in
+    /// every field, so the partner can join on them.
     pub fn hash(&self, text: &str) -> String {
         let mut mac = self.hash.clone();
         mac.update(text.as_bytes());
         hexed(mac.finalize().into_bytes())
     }
 
-    /// Returns the pseudonym of a key. Falls back to the hash if encryption fails, so the key is never revealed.
+    /// Returns this partner's pseudonym for a record key or cursor. Falls back to a keyed hash if encryption fails, so that
+    /// `key` is never revealed.
     pub fn pseudonym(&self, scope: Scope<'_>, key: &str) -> String {
         self.pseudonym.conceal(scope, key).unwrap_or_else(|| self.hash(key))
     }
 
-    /// The key behind a pseudonym; `None` for any other text.
+    /// Decrypts one of this partner's pseudonyms back into the record key or cursor. Returns `None` if the text is not such a
+    /// pseudonym in `scope`.
     pub fn reveal(&self, scope: Scope<'_>, pseudonym: &str) -> Option<String> {
         self.pseudonym.reveal(scope, pseudonym)
     }

@@ -12,7 +12,7 @@ use super::partner::Partner;
 pub struct LastKnownGood(PathBuf);
 
 impl LastKnownGood {
-    /// Uses `.partners` in the hub's data directory.
+    /// Creates the store of last valid partner files, in `.partners` under the hub's data directory `data`.
     pub fn in_data(data: &Path) -> Self {
         Self(data.join(".partners"))
     }
@@ -27,7 +27,7 @@ impl LastKnownGood {
         fs::read_to_string(self.0.join(file.file_name()?)).ok()
     }
 
-    /// Saves a copy of a valid file. A write failure is only logged.
+    /// Saves `text` as the last valid version of the partner file `file`. A write failure is only logged.
     pub(super) fn save_copy(&self, file: &Path, text: &str) {
         if self.text_of(file).as_deref() != Some(text)
             && let Err(error) = self.write(file, text)
@@ -36,12 +36,14 @@ impl LastKnownGood {
         }
     }
 
-    /// Deletes the copy of a removed partner, so that an invalid draft with the same name cannot revive its agreements.
+    /// Deletes the saved copy of a removed partner's file, so that an invalid draft with the same name cannot revive its
+    /// agreements.
     pub fn forget(&self, partner: &Partner) {
         self.forget_if(|copy| copy.file_name() == partner.file.0.file_name());
     }
 
-    /// Deletes the copies of all removed files, except for running partners, whose files may be back in a moment.
+    /// Deletes the saved copies of all partner files that are not in `files`. The copies of `running` partners stay, because
+    /// their files may be back in a moment.
     pub(super) fn forget_all_but(&self, files: &[PathBuf], running: &[Partner]) {
         let retained = || files.iter().chain(running.iter().map(|partner| &partner.file.0));
         self.forget_if(|copy| retained().all(|file| file.file_name() != copy.file_name()));

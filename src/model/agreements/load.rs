@@ -18,7 +18,7 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 type PreviousVersion<'a> = &'a dyn Fn(&Path) -> Option<Partner>;
 
 impl Agreements {
-    /// Loads every `*.toml` in the directory. Fails with all errors if any file is invalid.
+    /// Loads every partner file (`*.toml`) in the directory. Fails with all errors if any file is invalid.
     pub fn load(dir: &Path, keys: &AgreementKeys) -> Result<Self, Vec<Fault>> {
         Self::load_checked(
             dir,
@@ -27,13 +27,14 @@ impl Agreements {
         )
     }
 
-    /// Like [`Agreements::load`], and also checks dataset and field names against `context`.
+    /// Loads every partner file in `dir`, and checks its dataset and field names against `context`. Fails with all errors if
+    /// any file is invalid.
     pub fn load_checked(dir: &Path, keys: &AgreementKeys, context: &ValidationContext<'_>) -> Result<Self, Vec<Fault>> {
         let (agreements, faults) = Self::load_good(dir, keys, context, None).map_err(|fault| vec![fault])?;
         if faults.is_empty() { Ok(agreements) } else { Err(faults) }
     }
 
-    /// The slugs of the partners that have a file, good or not. No file is read.
+    /// Returns the slugs (file names without `.toml`) of all partner files in `dir`, valid or not. No file is read.
     ///
     /// # Errors
     /// The folder cannot be listed.
@@ -125,7 +126,8 @@ impl Agreements {
     }
 }
 
-/// Fails if the saved copy of an `omitted` partner is unsafe.
+/// Fails if an `omitted` partner, whose file could not be loaded, was last served with unsafe settings: a protection that has
+/// no effect, or a mailbox token shared with another partner.
 fn ensure_none_was_unsafe(omitted: &[Partner], loaded: &[Partner]) -> Result<(), Fault> {
     let error = omitted.iter().find_map(|partner| {
         let sharing = omitted.iter().chain(loaded).find(|other| safety::share_token(partner, other));
@@ -134,10 +136,11 @@ fn ensure_none_was_unsafe(omitted: &[Partner], loaded: &[Partner]) -> Result<(),
     error.map_or(Ok(()), Err)
 }
 
-/// Resolves one pair of partners that share a mailbox token, and returns whether there was one.
+/// Finds one pair of partners in `all` that share a mailbox token, rejects one or both of their files, and returns whether
+/// there was such a pair.
 ///
-/// If only one of them had the token before, the file of the other is rejected. Otherwise both are. A rejected file is replaced by
-/// its previous version, and partners whose previous versions collide are removed.
+/// If only one partner had the token before, the other's file is rejected. A rejected file is replaced by its previous version,
+/// and partners whose previous versions collide are removed.
 fn reject_shared_token(all: &mut Vec<(Partner, Option<String>)>, previous: PreviousVersion<'_>, faults: &mut Vec<Fault>) -> bool {
     let tokens: Vec<_> = all.iter().map(|(partner, _)| safety::token_hashes(partner)).collect();
     let pair = (0..all.len()).find_map(|later| Some((later, (0..later).find(|at| !tokens[*at].is_disjoint(&tokens[later]))?)));
@@ -161,7 +164,7 @@ fn reject_shared_token(all: &mut Vec<(Partner, Option<String>)>, previous: Previ
     true
 }
 
-/// Returns the partner's provider code, if it answers queries.
+/// Returns the code that identifies the partner as a provider of verification answers, or `None` if it answers no queries.
 fn code(partner: &Partner) -> Option<&str> {
     partner.answers.as_ref().map(|answers| answers.code.as_str())
 }

@@ -29,7 +29,7 @@ impl Form {
     /// Every form, in the order of the documentation.
     pub const ALL: [Self; 6] = [Self::Plain, Self::Screened, Self::Masked, Self::Hashed, Self::Encrypted, Self::Coarse];
 
-    /// As written in partner files.
+    /// Returns the form's name as written in partner files.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Plain => "plain",
@@ -46,7 +46,7 @@ impl Form {
         matches!(self, Self::Plain | Self::Screened | Self::Encrypted)
     }
 
-    /// The form of this name, if there is one.
+    /// Parses a disclosure form's name, such as `masked`. Returns `None` for an unknown name.
     pub fn parse(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|form| form.as_str() == text)
     }
@@ -77,7 +77,7 @@ pub(super) enum FieldKind {
 }
 
 impl FieldKind {
-    /// Infers the type from the last segment of a dotted name.
+    /// Infers a field's type, such as name or phone number, from the last segment of its dotted name.
     pub fn of(path: &str) -> Self {
         let field = path.rsplit('.').next().unwrap_or(path);
         let has = |parts: &[&str]| parts.iter().any(|part| field.contains(part));
@@ -97,7 +97,8 @@ impl FieldKind {
     }
 }
 
-/// Converts a scalar to the given form. Returns `None` if that is impossible, and the value is then withheld.
+/// Converts the scalar value of the field `path` to a disclosure form, such as masked or hashed. Returns `None` if that is
+/// impossible, and the value is then withheld.
 pub(super) fn apply(form: Form, kind: FieldKind, path: &str, value: &Value, context: &MaskingContext<'_>) -> Option<Value> {
     match form {
         Form::Plain => Some(value.clone()),
@@ -114,8 +115,8 @@ pub(super) fn apply(form: Form, kind: FieldKind, path: &str, value: &Value, cont
     }
 }
 
-/// Returns whether a scalar looks like the output of [`apply`] for this form. Queued copies do not record which forms were
-/// applied.
+/// Returns whether a scalar looks as if [`apply`] had converted it to this disclosure form. Events queued for a partner do not
+/// record which forms were applied.
 pub(super) fn looks_like(form: Form, kind: FieldKind, value: &Value) -> bool {
     let Some(text) = value.as_str() else { return matches!(form, Form::Plain | Form::Screened) || value.is_null() };
     let all_bytes = |predicate: &dyn Fn(u8) -> bool| text.bytes().all(predicate);
@@ -174,7 +175,7 @@ fn mask_middle(text: &str, head: usize, tail: usize, stars: usize) -> String {
     chars[..head].iter().copied().chain(stars).chain(chars[chars.len() - tail..].iter().copied()).collect()
 }
 
-/// GB 11643: seventeen digits and a digit or X.
+/// Returns whether the text has the shape of a resident ID number (GB 11643): seventeen digits, then a digit or X.
 fn is_resident_id(text: &str) -> bool {
     let bytes = text.as_bytes();
     bytes.len() == 18 && bytes[..17].iter().all(u8::is_ascii_digit) && (bytes[17].is_ascii_digit() || bytes[17] | 32 == b'x')
@@ -199,8 +200,8 @@ fn age_band(birth: Date, today: Date) -> String {
     if from >= 90 { "90+".to_owned() } else { format!("{from}-{}", from + 9) }
 }
 
-/// Returns an amount band `from-to` in yuan, excluding the upper bound. The bounds are 0, then 1, 2 and 5 times each power of
-/// ten from 100.
+/// Returns the band `from-to`, in yuan, for an amount with two decimals, or `None` for other text. The upper bound is excluded.
+/// The bounds are 0, then 1, 2 and 5 times each power of ten from 100.
 fn money_band(text: &str) -> Option<String> {
     let (whole, cents) = text.split_once('.')?;
     let negative = whole.starts_with('-');
@@ -224,7 +225,8 @@ fn band_bounds() -> impl Iterator<Item = u64> {
     (2..8).flat_map(|power| [1, 2, 5].map(|step| step * 10_u64.pow(power)))
 }
 
-/// Returns whether a value in an existing copy could have been produced with the field's current form.
+/// Returns whether `value`, from an event already built for a partner, could have been produced by disclosing `field` in
+/// `form`.
 pub fn may_be_made_in(form: Form, field: &str, value: &Value) -> bool {
     let is_in = |form: Form| value.is_string() && looks_like(form, FieldKind::of(field), value);
     match form {

@@ -91,13 +91,13 @@ impl Agreements {
         &self.partners
     }
 
-    /// Returns one subscription id per partner, equal to its slug.
+    /// Returns one subscription id per partner, equal to its slug (the name of its partner file).
     pub fn subscriptions(&self) -> Vec<SubscriptionId> {
         self.receivers.iter().map(|receiver| receiver.subscription.clone()).collect()
     }
 
-    /// Returns the copies of an event to deliver on that day, at most one per partner. A backfill event goes only to its
-    /// target partner.
+    /// Returns the copies of an event that partners receive under the sharing agreements valid on `today`, at most one per
+    /// partner, each with only the agreed fields. A backfill event goes only to its target partner.
     pub fn outgoing(&self, event: &Event, today: Date) -> Vec<Outgoing> {
         let mut outgoing = Vec::new();
         let (dataset, backfill) = (event.dataset_name(), event.backfill_target());
@@ -116,21 +116,23 @@ impl Agreements {
         outgoing
     }
 
-    /// The partner of this name.
+    /// Returns the partner with this slug (the name of its partner file), if any.
     pub fn partner(&self, slug: &str) -> Option<&Partner> {
         self.partners.iter().find(|partner| partner.slug == slug)
     }
 
-    /// Returns the top-level fields that a delete carries under a partner's agreement.
+    /// Returns the top-level fields that a delete event carries when sent to the partner `slug` under the sharing agreement
+    /// with the id `agreement`.
     pub fn delete_key_fields(&self, slug: &str, agreement: &str) -> Vec<String> {
         let agreements = self.partner(slug).into_iter().flat_map(|partner| &partner.agreements);
         agreements.filter(|one| one.id == agreement).flat_map(|one| one.plan.key().map(str::to_owned)).collect()
     }
 
-    /// Builds a partner's copy under its first matching on-request agreement, or returns `None` if there is none.
+    /// Builds the copy of an event that the partner `slug` may see under its first matching on-request agreement, or returns
+    /// `None` if there is none.
     ///
-    /// Used for verification queries and service requests. Their subjects are not pseudonymised, because the hub assigns them
-    /// and the partner replies with them.
+    /// Used for verification queries and service requests. Their `subject` is not pseudonymised, because the hub assigns it and
+    /// the partner replies with it.
     pub fn on_request(&self, slug: &str, event: &Event, today: Date) -> Option<Outgoing> {
         let (partner, receiver) = self.partners.iter().zip(&self.receivers).find(|(partner, _)| partner.slug == slug)?;
         let agreement =
@@ -141,13 +143,15 @@ impl Agreements {
         Some(copy)
     }
 
-    /// Builds a partner's copy under a specific on-request agreement. Returns `None` if that agreement does not match.
+    /// Builds the copy of an event that the partner `slug` may see under `agreement`. Returns `None` unless that is an
+    /// on-request agreement that covers the event on `today`.
     pub fn copy_under_agreement(&self, slug: &str, agreement: &Agreement, event: &Event, today: Date) -> Option<Outgoing> {
         let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
         (agreement.evaluate(event, today) == AgreementVerdict::OnRequest).then(|| project(event, agreement, receiver, today))
     }
 
-    /// Returns the copy that a partner would see, pushed or on request, and the verdict of each of its agreements.
+    /// Returns the copy of an event that the partner `slug` would see, pushed or on request, if any. Also returns each of its
+    /// sharing agreements with the reason why it does or does not apply.
     pub fn preview(&self, slug: &str, event: &Event, today: Date) -> (Option<Outgoing>, Vec<(&Agreement, AgreementVerdict)>) {
         let Some((partner, receiver)) = self.partners.iter().zip(&self.receivers).find(|(partner, _)| partner.slug == slug)
         else {

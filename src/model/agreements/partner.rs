@@ -79,7 +79,8 @@ impl ProviderSettings {
     /// The query kinds that bank files have columns for.
     pub(super) const ACCOUNTS: [&str; 2] = ["DEPOSIT", "WEALTH"];
 
-    /// Returns whether all of the provider's query kinds can be answered in a file format.
+    /// Returns whether the provider answers only bank account queries (`DEPOSIT`, `WEALTH`), the only kinds that the file
+    /// formats support.
     pub fn fits_files(&self) -> bool {
         self.kinds.iter().all(|kind| Self::ACCOUNTS.contains(&kind.as_str()))
     }
@@ -145,7 +146,7 @@ impl Endpoint {
 const PERSONS_PER_DAY: NonZeroU32 = NonZeroU32::MIN.saturating_add(20_000 - 1);
 
 impl Partner {
-    /// How many different persons each of the partner's institutions may check for eligibility in a day.
+    /// Returns how many different persons each of the partner's institutions may check for assistance eligibility in a day.
     pub fn daily_person_limit(&self) -> NonZeroU32 {
         self.persons_per_day.unwrap_or(PERSONS_PER_DAY)
     }
@@ -161,7 +162,8 @@ impl Partner {
         text_file::read(file).is_ok_and(|text| sha256(text.as_bytes()) != *digest)
     }
 
-    /// Returns whether the partner file lists this service in `may`.
+    /// Returns whether the partner may call this service of the hub, such as `verification`, according to the `may` list in its
+    /// file.
     pub fn may(&self, service: &str) -> bool {
         self.may.iter().any(|one| one == service)
     }

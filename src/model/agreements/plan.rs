@@ -19,7 +19,7 @@ pub enum WithholdReason {
     Structure,
     /// The value cannot be converted to the form. For example, only dates, divisions and amounts can be coarse.
     NoSuchForm,
-    /// The source deleted the object: only its key is delivered.
+    /// The source deleted the record: only its key is delivered.
     Deleted,
 }
 
@@ -56,7 +56,8 @@ enum Node {
 }
 
 impl ProjectionPlan {
-    /// `key` are the top-level fields that a deletion carries.
+    /// Builds the plan from an agreement's dotted field names and their disclosure forms. `key` lists the top-level fields that
+    /// a delete event carries.
     pub fn new(fields: &BTreeMap<String, Form>, key: &[String]) -> Self {
         let mut plan = Self { key: key.iter().cloned().collect(), ..Self::default() };
         for (path, form) in fields {
@@ -66,12 +67,13 @@ impl ProjectionPlan {
         plan
     }
 
-    /// The top-level fields that a deletion carries.
+    /// Returns the top-level fields that a delete event carries.
     pub fn key(&self) -> impl Iterator<Item = &str> {
         self.key.iter().map(String::as_str)
     }
 
-    /// Returns the record as the partner may see it, and the withheld fields.
+    /// Returns the record as the partner may see it, and the withheld fields with their reasons. If `deleted` is set, only the
+    /// key fields are kept.
     pub fn project(&self, record: &Value, deleted: bool, context: &MaskingContext<'_>) -> (Value, Withheld) {
         let mut withheld = Withheld::new();
         let Value::Object(fields) = record else { return (Value::Object(Map::new()), withheld) };
@@ -80,15 +82,16 @@ impl ProjectionPlan {
         (Value::Object(shown), withheld)
     }
 
-    /// Removes from an existing copy the fields that this plan would not have produced, and returns their names.
+    /// Removes from `copy`, a record already built for a partner, the fields that this plan does not list or would disclose in
+    /// another form. Returns their names.
     pub fn narrow(&self, copy: &mut Value) -> Withheld {
         let mut withheld = Withheld::new();
         narrow(&self.root, copy, "", &mut withheld);
         withheld
     }
 
-    /// Returns whether a quality remark about this field may be delivered. `field` is dotted or a JSON pointer, with or
-    /// without indexes.
+    /// Returns whether the partner receives `field`, so that a data quality remark about it may be delivered too. `field` is
+    /// dotted or a JSON pointer, with or without indexes.
     pub fn shows(&self, field: &str, withheld: &Withheld) -> bool {
         if self.leaves.contains(field) {
             return !withheld.iter().any(|(name, _)| name == field);

@@ -43,7 +43,7 @@ impl PseudonymKey {
         Self(UnboundKey::new(&AES_256_GCM_SIV, key).ok().map(|key| Arc::new(LessSafeKey::new(key))))
     }
 
-    /// Encrypts a key into its pseudonym. Returns `None` only if the library runs out of memory.
+    /// Encrypts a record key or cursor into its pseudonym. Returns `None` only if the library runs out of memory.
     pub fn conceal(&self, scope: Scope<'_>, key: &str) -> Option<String> {
         let mut bytes = [key.as_bytes(), &[PADDING_START]].concat();
         bytes.resize(bytes.len().next_multiple_of(BLOCK), 0);

@@ -5,8 +5,8 @@
 
 use super::{agreement::Agreement, masking::Form, partner::Partner};
 
-/// Returns a warning for each hidden number that other fields reveal. Considers all agreements of the partner, because it can
-/// join what it receives.
+/// Returns a warning for each masked or hashed ID or disability certificate number that the partner could reconstruct from
+/// other fields. Considers all agreements of the partner, because it can join what it receives.
 pub fn warnings(partner: &Partner) -> Vec<String> {
     let birth = partner.agreements.iter().find_map(|agreement| Some((agreement, birth_date(agreement)?)));
     let certificate = partner.agreements.iter().find_map(|agreement| Some((agreement, disability_no(agreement)?)));
@@ -34,8 +34,8 @@ pub fn warnings(partner: &Partner) -> Vec<String> {
     found
 }
 
-/// Returns a readable field that may reveal a birth date. The old-age allowance starts in the month of birth, which leaves
-/// about three days that fit the check digit.
+/// Returns a field that the agreement discloses in full and that may reveal a birth date. That includes the start of the
+/// old-age allowance, which is the month of birth and leaves about three days that fit the ID number's check digit.
 fn birth_date(agreement: &Agreement) -> Option<&str> {
     readable(agreement, |field| {
         field.ends_with("birth_date") || agreement.dataset == "welfare-entitlement" && field == "from_month"

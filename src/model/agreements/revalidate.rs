@@ -26,8 +26,8 @@ use errors::{Code, Fault};
 pub const AGREEMENT_ENDED: Code = Code::new(5115);
 
 impl Agreements {
-    /// Checks whether a queued copy may still be delivered on that day. Returns `None` to deliver it unchanged, a narrowed
-    /// copy to deliver instead, or an [`AGREEMENT_ENDED`] error.
+    /// Checks whether `copy`, an event queued for a partner, may still be delivered under the agreements valid on `today`.
+    /// Returns `None` to deliver it unchanged, a copy with less data to deliver instead, or an [`AGREEMENT_ENDED`] error.
     pub fn permit<R: Serialize + Clone>(
         &self,
         subscription: &SubscriptionId,
@@ -43,7 +43,8 @@ impl Agreements {
         })
     }
 
-    /// Returns whether the partner exists but has no current `asset-query` agreement that covers this division.
+    /// Returns whether the partner `slug` exists but may not receive asset verification queries from this administrative
+    /// division, because no `asset-query` agreement valid on `today` covers it.
     pub fn excludes_queries(&self, slug: &str, division: &str, today: Date) -> bool {
         let covers = |one: &Agreement| {
             one.dataset == "asset-query"
@@ -54,7 +55,8 @@ impl Agreements {
     }
 }
 
-/// Revalidates a copy. Returns `None` if it must not be delivered, `Some(None)` if it is unchanged, or the narrowed copy.
+/// Checks an event queued for a partner against `all` its agreements as of `today`. Returns `None` if the event must not be
+/// delivered, `Some(None)` to deliver it unchanged, or a copy without the data that is no longer allowed.
 fn revalidate_copy<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, today: Date) -> Option<Option<Event>> {
     let dataset = copy.dataset_name();
     let candidates = all.iter().filter(|one| one.dataset == dataset && Some(one.purpose.as_str()) == copy.purpose.as_deref());
@@ -91,7 +93,8 @@ fn revalidate_copy<R: Serialize + Clone>(all: &[Agreement], copy: &Event<R>, tod
     if ended.all(is_continued) { narrowed(in_force, copy, record) } else { None }
 }
 
-/// Returns whether the copy belongs to an on-request agreement: a verification query or an update of a service request.
+/// Returns whether an event built for a partner falls under an on-request agreement, because it is a verification query or an
+/// update of a service request.
 fn is_on_request<R>(copy: &Event<R>) -> bool {
     copy.dataset_name() == "asset-query" || copy.system_name() == "community-services"
 }
@@ -100,14 +103,16 @@ fn record_value<R: Serialize>(copy: &Event<R>) -> Value {
     serde_json::to_value(&copy.data.record).unwrap_or_default()
 }
 
-/// Returns the delete with an empty record, so that only `subject` identifies it. Returns `None` if it is already empty.
+/// Returns a partner's delete event with its record emptied, so that only `subject` identifies it. Returns `None` if the record
+/// is already empty.
 fn without_fields<R: Serialize + Clone>(copy: &Event<R>) -> Option<Event> {
     let nothing = Value::Object(serde_json::Map::new());
     let contenthash = ContentHash::of(&nothing);
     (record_value(copy) != nothing).then(|| Event { contenthash, ..copy.clone().with_record(nothing) })
 }
 
-/// Narrows a copy to fit one of the agreements `in_force`. The result has the same meaning as that of [`revalidate_copy`].
+/// Fits a partner's event, whose record as JSON is `record`, to the agreement in `in_force` that removes the fewest fields.
+/// Returns the reduced event, `Some(None)` if it already fits, or `None` if `in_force` is empty.
 fn narrowed<R: Serialize + Clone>(in_force: Vec<&Agreement>, copy: &Event<R>, mut record: Value) -> Option<Option<Event>> {
     let mut narrowed = Vec::new();
     for agreement in in_force {
@@ -137,12 +142,13 @@ impl Agreement {
         record.as_object().is_none_or(|fields| fields.keys().all(is_listed)) && self.may_want(record)
     }
 
-    /// Returns whether nothing in the copy contradicts the `where` filter.
+    /// Returns whether nothing in `record`, as already built for a partner, contradicts this agreement's `where` filter.
     fn may_want(&self, record: &Value) -> bool {
         self.filter.iter().all(|wanted| self.shows(record, wanted) != Some(false))
     }
 
-    /// Returns whether nothing in the copy contradicts the `own` filter. A code may have been removed from the partner.
+    /// Returns whether `record`, as already built for a partner, may still have one of the partner's own institution codes in
+    /// the agreement's `own` field. A code may have been removed from the partner since.
     fn may_own(&self, record: &Value) -> bool {
         let may_hold = |field: &String, code: &str| self.shows(record, &(field.clone(), Value::from(code))) != Some(false);
         self.own.as_ref().is_none_or(|field| self.codes.iter().any(|code| may_hold(field, code)))
@@ -152,8 +158,8 @@ impl Agreement {
         division.bytes().skip(self.division_digits).all(|digit| digit == b'0')
     }
 
-    /// Returns whether a copy made under this agreement has the given value in a field, or `None` if the copy does not show
-    /// it.
+    /// Returns whether `record`, as built for a partner under this agreement, has `value` in `field`. Returns `None` if the
+    /// field is absent or not shown in plain form.
     fn shows(&self, record: &Value, (field, value): &(String, Value)) -> Option<bool> {
         // The copy may have been made when the field had another form.
         let is_disguised = || {
@@ -167,8 +173,8 @@ impl Agreement {
         fits(record, field, value).filter(|fits| self.fields.get(field) == Some(&Form::Plain) && (*fits || !is_disguised()))
     }
 
-    /// Returns whether this agreement certainly covers the record that `ended` made this copy of, and discloses at least as
-    /// much of it.
+    /// Returns whether this agreement certainly covers a record that was queued under the expired agreement `ended`, and
+    /// discloses at least as much of it. `code` is the queued event's division code.
     fn continues(&self, ended: &Self, code: &str, record: &Value) -> bool {
         let covers = |prefix: &str| self.divisions.iter().any(|digits| prefix.starts_with(digits.as_str()));
         let mut divisions = ended.divisions.iter().filter(|digits| may_be_below(code, digits));

@@ -3,8 +3,8 @@
 use super::keys::PartnerKeys;
 use crate::china::{phone, resident_id::ResidentId, text::nfkc};
 
-/// Returns the text unchanged, or hashed if it contains a personal number. A reference keeps its prefix, so `child:<hash>`
-/// still joins with `<hash>`.
+/// Returns the text unchanged, or hashed if it contains a resident ID or mobile number. A reference keeps its prefix, so
+/// `child:<hash>` still joins with `<hash>`.
 pub(super) fn screened(text: &str, keys: &PartnerKeys) -> String {
     if !contains_personal_number(text) {
         return text.to_owned();

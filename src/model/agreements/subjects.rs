@@ -21,7 +21,7 @@ use super::{
 };
 use crate::event::{ContentHash, Event, PartitionKey};
 
-/// Which subjects a partner receives for a dataset.
+/// Whether a partner receives a dataset's records under their source system keys or under pseudonyms.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scheme {
     /// The source's keys.
@@ -33,7 +33,7 @@ pub enum Scheme {
 }
 
 impl Scheme {
-    /// As stored in the database.
+    /// Returns the scheme's name as stored in the database.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Source => "source",
@@ -42,7 +42,7 @@ impl Scheme {
         }
     }
 
-    /// The scheme of this name, if there is one.
+    /// Parses a scheme's name as stored in the database. Returns `None` for an unknown name.
     pub fn parse(text: &str) -> Option<Self> {
         [Self::Source, Self::Moving, Self::Opaque].into_iter().find(|scheme| scheme.as_str() == text)
     }
@@ -62,7 +62,7 @@ pub(super) struct Concealment {
 }
 
 impl Agreement {
-    /// Whether `subject` and `partitionkey` are pseudonyms.
+    /// Returns whether events delivered under this agreement have pseudonyms as `subject` and `partitionkey`.
     pub fn is_opaque(&self) -> bool {
         self.concealment.is_some()
     }
@@ -71,7 +71,9 @@ impl Agreement {
         self.concealment.as_ref().map_or(self, |concealment| &concealment.written)
     }
 
-    /// This agreement with pseudonyms. A `plain` field that may hold one becomes `screened`, the form that promises no format.
+    /// Returns a version of this agreement that delivers pseudonyms. A `plain` field that may hold one becomes `screened`, the
+    /// form that promises no format. `all` is the partner's agreements, and `is_moving` means that it may still hold records
+    /// under the source's keys.
     fn concealed(&self, all: &[Self], is_moving: bool) -> Self {
         let (mut concealed, fields) = (self.clone(), composite::revealing_fields(self, all));
         for (field, _) in &fields {
@@ -84,7 +86,8 @@ impl Agreement {
         concealed
     }
 
-    /// The record with pseudonyms in the key fields that would reveal a withheld value.
+    /// Returns the record with pseudonyms in those key fields whose content would reveal a value that the partner's agreements
+    /// withhold.
     pub(super) fn conceal_fields<'a>(&self, record: &'a Value, keys: &PartnerKeys) -> Cow<'a, Value> {
         let mut concealed = Cow::Borrowed(record);
         for (field, composite) in self.concealment.iter().flat_map(|concealment| &concealment.fields) {
@@ -99,21 +102,23 @@ impl Agreement {
     }
 }
 
-/// Replaces `subject` and `partitionkey` of a partner's copy with pseudonyms.
+/// Replaces `subject` and `partitionkey` of an event built for a partner with pseudonyms.
 pub(super) fn conceal_attributes(copy: &mut Event, keys: &PartnerKeys) {
     copy.subject = keys.pseudonym(Scope::Subject { source: &copy.source, dataset: copy.dataset_name() }, &copy.subject);
     copy.partitionkey = PartitionKey::new(&keys.hash(&format!("partition\n{}", copy.partitionkey))[..32]);
 }
 
 impl Partner {
-    /// Whether the source's keys of a dataset would reveal something that the partner's agreements withhold.
+    /// Returns whether the source system's record keys in `dataset` would reveal something that the partner's agreements
+    /// withhold.
     pub fn needs_pseudonyms(&self, dataset: &str) -> bool {
         let all = self.written_agreements();
         let reveals = |one: &Agreement| !composite::shows_source_key(one) || !composite::revealing_fields(one, &all).is_empty();
         all.iter().filter(|one| one.dataset == dataset).any(reveals)
     }
 
-    /// The datasets in force for which the partner receives the source's keys according to `schemes`, although it must not.
+    /// Returns the datasets for which `schemes` gives the partner the source system's record keys, although these reveal
+    /// withheld data. Only datasets with an agreement valid on `today` count.
     pub fn leaking_datasets(&self, schemes: &Schemes, today: Date) -> Vec<&str> {
         let mut datasets: Vec<&str> =
             self.agreements.iter().filter(|one| one.is_valid(today)).map(|one| one.dataset.as_str()).collect();
@@ -132,7 +137,8 @@ impl Partner {
         self.agreements.iter().map(|agreement| agreement.as_written().clone()).collect()
     }
 
-    /// Sets up each agreement for the scheme of its dataset, and adds the schemes that were missing.
+    /// Sets each of the partner's agreements to deliver source keys or pseudonyms, as `schemes` says for its dataset. Adds an
+    /// entry to `schemes` for each dataset that had none.
     fn apply(&mut self, schemes: &mut Schemes) {
         let (written, mut agreements) = (self.written_agreements(), Vec::new());
         for agreement in &written {
@@ -148,7 +154,8 @@ impl Partner {
 }
 
 impl Agreements {
-    /// The same agreements under these schemes. A dataset without an entry gets the scheme that its agreements require.
+    /// Applies `schemes`, the choice between source keys and pseudonyms for each partner and dataset. A dataset without an
+    /// entry gets the scheme that its agreements require.
     #[must_use]
     pub fn with_schemes(mut self, mut schemes: Schemes) -> Self {
         self.partners.iter_mut().for_each(|partner| partner.apply(&mut schemes));
@@ -156,12 +163,14 @@ impl Agreements {
         self
     }
 
-    /// The schemes in use. Every dataset of every partner has an entry.
+    /// Returns whether each partner receives source keys or pseudonyms, by dataset. Every dataset of every partner has an
+    /// entry.
     pub fn schemes(&self) -> &Schemes {
         &self.schemes
     }
 
-    /// The receivers of an event that may still hold its record under the source's key.
+    /// Returns the slugs of the partners that are switching to pseudonyms for the event's dataset, and so may still hold its
+    /// record under the source system's key. For a backfill event, only its target partner counts.
     pub fn moving_partners(&self, event: &Event) -> Vec<&str> {
         let is_moving = |agreement: &Agreement| agreement.concealment.as_ref().is_some_and(|concealment| concealment.is_moving);
         let mut slugs = Vec::new();
@@ -176,10 +185,11 @@ impl Agreements {
         slugs
     }
 
-    /// A partner's copy of a delete under the source's key, for a dataset that now has pseudonyms. Coverage is not checked, because
-    /// the partner holds the record. `None` if the dataset has no pseudonyms or no agreement in force.
+    /// Builds the delete event that removes a record which a partner holds under the source system's key, after its dataset
+    /// switched to pseudonyms. Coverage is not checked, because the partner holds the record. Returns `None` if the dataset has
+    /// no pseudonyms or no agreement in force.
     ///
-    /// Key fields that are the same in both schemes are left out. The delete and the new version have different partition keys and
+    /// Key fields that pseudonyms do not change are left out. The delete and the new version have different partition keys and
     /// may arrive in any order, so a partner that deletes by those fields could lose the new version.
     pub fn delete_source_subject(&self, slug: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
         let (partner, receiver) = (self.partner(slug)?, self.receiver(slug)?);
@@ -194,19 +204,22 @@ impl Agreements {
         Some(copy)
     }
 
-    /// Gives a copy that was built outside this module the `subject` and `partitionkey` that the partner receives.
+    /// Replaces `subject` and `partitionkey` of an event with pseudonyms, if the partner `slug` receives pseudonyms for its
+    /// dataset. For events built outside this module.
     pub fn conceal(&self, slug: &str, copy: &mut Event) {
         if let Some(keys) = self.opaque_keys(slug, copy.dataset_name()) {
             conceal_attributes(copy, keys);
         }
     }
 
-    /// A key of a dataset as the partner receives it.
+    /// Returns a record key of `dataset` as the partner `slug` receives it: as a pseudonym, or unchanged if it receives the
+    /// source system's keys.
     pub fn delivered_key(&self, slug: &str, dataset: &str, scope: Scope<'_>, key: &str) -> String {
         self.opaque_keys(slug, dataset).map_or_else(|| key.to_owned(), |keys| keys.pseudonym(scope, key))
     }
 
-    /// The key behind a pseudonym of this partner. Any other text is returned unchanged: a partner may know the source's key.
+    /// Converts a pseudonym of the partner `slug` back into the record key. Any other text is returned unchanged, because a
+    /// partner may know the source system's key.
     pub fn source_key(&self, slug: &str, scope: Scope<'_>, text: &str) -> String {
         self.receiver(slug).and_then(|receiver| receiver.keys.reveal(scope, text)).unwrap_or_else(|| text.to_owned())
     }

@@ -19,25 +19,27 @@ use crate::{
 };
 
 impl Agreements {
-    /// Returns whether any agreement has withdrawals enabled.
+    /// Returns whether any agreement has `withdraw` set, so that its partner gets a delete when a record leaves the agreement.
     pub fn withdraws(&self) -> bool {
         self.partners.iter().flat_map(|partner| &partner.agreements).any(|agreement| agreement.withdraw)
     }
 
-    /// Returns whether the agreement of this copy has withdrawals enabled.
+    /// Returns whether the agreement under which `copy` is delivered has `withdraw` set, so that the partner gets a delete when
+    /// the record leaves it.
     pub fn withdraws_under(&self, copy: &Outgoing) -> bool {
         self.of(copy.subscription.as_str()).any(|agreement| agreement.withdraw && agreement.id == copy.agreement)
     }
 
-    /// Returns whether the event is a delete that matches the partner's agreements only through null fields.
+    /// Returns whether the event is a delete that matches the agreements of the partner `slug` only because fields of their
+    /// filters are null.
     pub fn fits_by_null(&self, slug: &str, event: &Event, today: Date) -> bool {
         let mut applying =
             self.of(slug).filter(|agreement| agreement.evaluate(event, today) == AgreementVerdict::Applies).peekable();
         event.is_deletion() && applying.peek().is_some() && applying.all(|agreement| agreement.matches_only_by_null(event))
     }
 
-    /// Returns the partners that must not hold the object after this event. They receive a delete only if they were sent the
-    /// object.
+    /// Returns the slugs of the partners that must not hold the event's record any more, because it was deleted or has left
+    /// their agreements. Each receives a delete only if it was sent the record.
     pub fn withdrawal_candidates(&self, event: &Event, today: Date) -> Vec<&str> {
         let mut candidates = Vec::new();
         for (index, numbers) in self.by_dataset.get(event.dataset_name()).into_iter().flatten() {
@@ -57,18 +59,18 @@ impl Agreements {
         candidates
     }
 
-    /// Returns whether one of the partner's withdrawing agreements may cover a stored version. Missing fields count as
-    /// matching, because a stored version lacks the fields that the router fills in.
+    /// Returns whether a stored record version may fall under an agreement of the partner `slug` that has `withdraw` set.
+    /// Missing fields count as matching, because a stored version lacks the fields that the router fills in.
     pub fn may_cover(&self, slug: &str, version: &Event, today: Date) -> bool {
         self.of(slug)
             .any(|agreement| agreement.withdraw && agreement.evaluate_partial(version, true, today) == AgreementVerdict::Applies)
     }
 
-    /// Builds a partner's copy of the delete for a version that it was sent for `purpose`. Returns `None` unless the
-    /// agreement withdraws.
+    /// Builds the delete event that withdraws a record which the partner `slug` was sent for `purpose`. Returns `None` unless
+    /// the matching agreement has `withdraw` set.
     ///
-    /// The agreement `under` which the version was sent is tried first, because a missing field matches the `where` of any
-    /// agreement.
+    /// The agreement with the id `under`, which covered the original delivery, is tried first, because a missing field matches
+    /// the `where` filter of any agreement.
     pub fn withdrawal(&self, slug: &str, under: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
         let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
         let original = self.of(slug).find(|one| one.id == under && one.purpose == purpose && one.withdraw);
@@ -78,8 +80,8 @@ impl Agreements {
         }
     }
 
-    /// Builds a partner's copy of a delete under the first matching agreement with this purpose. A delete without a record
-    /// matches every `where`, so other purposes must be excluded.
+    /// Builds the partner's copy of a delete event under its first matching agreement with this `purpose`, or returns `None`. A
+    /// delete without a record matches every `where` filter, so other purposes must be excluded.
     pub fn for_purpose(&self, slug: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
         let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
         let agreement =
@@ -87,8 +89,8 @@ impl Agreements {
         Some(project(deletion, agreement, receiver, today))
     }
 
-    /// Re-encrypts the key fields of a record from delivery `from` to delivery `to`. An encrypted field can only be decrypted
-    /// with its own delivery id.
+    /// Re-encrypts the encrypted key fields of a partner's record from the delivery id `from` to the delivery id `to`. An
+    /// encrypted field can only be decrypted with its own delivery id.
     pub fn carry_over(&self, slug: &str, record: &mut Value, from: &str, to: &str) {
         let Some(receiver) = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug) else { return };
         for (name, value) in record.as_object_mut().into_iter().flatten() {
@@ -101,8 +103,8 @@ impl Agreements {
     }
 }
 
-/// Returns whether an agreement covers every record of the event's dataset, as the lake's do. A delete can reveal nothing to such
-/// a partner, so it is sent without a ledger lookup.
+/// Returns whether an agreement covers every record of the event's dataset, as the data lake's agreements do. A delete can
+/// reveal nothing to such a partner, so it is sent without checking the audit ledger for earlier deliveries.
 fn sends_everything(agreement: &Agreement, event: &Event, today: Date) -> bool {
     agreement.filter.is_empty()
         && agreement.own.is_none()
@@ -110,7 +112,8 @@ fn sends_everything(agreement: &Agreement, event: &Event, today: Date) -> bool {
         && agreement.evaluate(event, today) == AgreementVerdict::Applies
 }
 
-/// Re-encrypts every string that decrypts, whatever the field's current form. Key fields never hold objects.
+/// Re-encrypts each string in `value` from the associated data `from` to `to`, whatever the field's current disclosure form.
+/// Strings that do not decrypt stay unchanged. Key fields never hold objects.
 fn carry_over(keys: &PartnerKeys, value: &mut Value, from: &str, to: &str) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(|item| carry_over(keys, item, from, to)),

@@ -7,7 +7,7 @@ use super::{ILLEGAL_STEP, PUBLICITY_SHORT, SKIPPED_STEP, StateMachine, Transitio
 use crate::{china::date, clock};
 use errors::Code;
 
-/// A dataset name, its state machine's name, and optionally the record's history array with the field that holds each entry's
+/// A dataset name, its state machine's name, and optionally the record's history array with the field that holds each step's
 /// state.
 type TrackedDataset = (&'static str, &'static str, Option<(&'static str, &'static str)>);
 
@@ -30,7 +30,7 @@ const PUBLICITY_DAYS: i64 = 7;
 /// The terminal states of a case.
 const TERMINAL_STATES: [&str; 4] = ["TERMINATED", "REJECTED", "NOT_ACCEPTED", "WITHDRAWN"];
 
-/// The state of an object and the day on which it entered that state. Stored in one column as `STATE yyyy-mm-dd`.
+/// The status of a record and the day on which it entered that status. Stored in one column as `STATE yyyy-mm-dd`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CaseState {
     pub state: String,
@@ -38,13 +38,13 @@ pub struct CaseState {
 }
 
 impl CaseState {
-    /// Parses the stored column. Returns `None` if it is empty or malformed.
+    /// Parses the stored form, `STATE yyyy-mm-dd`. Returns `None` if it is empty or malformed.
     pub fn read(text: &str) -> Option<Self> {
         let (state, since) = text.split_once(' ')?;
         Some(Self { state: state.to_owned(), since: date::cn_date(since).ok()? })
     }
 
-    /// Formats the value for the database column.
+    /// Formats the state and its start day as `STATE yyyy-mm-dd`, for the database column.
     pub fn text(&self) -> String {
         format!("{} {}", self.state, clock::iso_date(self.since))
     }
@@ -74,7 +74,8 @@ impl Flag {
     }
 }
 
-/// Checks a record's status against the `previous` state. Returns the state to store and the violations found.
+/// Checks a record's `status` against its `previous` state, by the state machine of its dataset. Returns the state to store
+/// (`None` for a dataset without one) and the rule violations found.
 ///
 /// `day` returns the event's date. It is called only for records that follow a state machine.
 pub fn watch(
@@ -109,8 +110,8 @@ pub fn watch(
 /// Returns whether the record is a new application that follows a closed case. Sources with one row per household reuse the
 /// row.
 ///
-/// An application dated on or after the day of the change counts only in state `SUBMITTED`, because that day is also the
-/// fallback for a missing date.
+/// An application dated on or after `current.since` counts only in state `SUBMITTED`, because that day is also the fallback for
+/// a missing date.
 fn is_new_application(record: &Value, previous: &CaseState, current: &CaseState) -> bool {
     let Some(applied) = record["apply_date"].as_str().and_then(|text| date::cn_date(text).ok()) else { return false };
     TERMINAL_STATES.contains(&previous.state.as_str())
@@ -140,8 +141,9 @@ fn check_notice_elapsed(previous: &CaseState, current: &CaseState) -> Option<Fla
     (ends && days < PUBLICITY_DAYS).then(|| flag(PUBLICITY_SHORT, "publicity-short", "high", evidence))
 }
 
-/// Checks the history array inside a record for illegal transitions and short notice periods. Skipped steps are not flagged,
-/// because many systems report only the first and the last step.
+/// Checks `steps`, the history array in the record field `list`, for illegal transitions and short public notice periods.
+/// `field` holds each step's state. Skipped steps are not flagged, because many systems report only the first and the last
+/// step.
 fn check_history(machine: &StateMachine, steps: &Value, field: &str, list: &'static str) -> Vec<Flag> {
     let steps: Vec<CaseState> = steps
         .as_array()
@@ -159,7 +161,8 @@ fn check_history(machine: &StateMachine, steps: &Value, field: &str, list: &'sta
         .collect()
 }
 
-/// Returns a flag if the notice period from `publicity_from` to `publicity_to`, both inclusive, is too short.
+/// Returns a flag if the record's public notice period, from `publicity_from` to `publicity_to` inclusive, is shorter than
+/// seven days.
 fn check_notice_dates(record: &Value) -> Option<Flag> {
     let day = |field: &str| record[field].as_str().and_then(|text| date::cn_date(text).ok());
     let days = (day("publicity_to")? - day("publicity_from")?).whole_days() + 1;

@@ -66,7 +66,8 @@ fn read(path: &Path) -> Result<Vec<AddedRow>, Vec<Fault>> {
     if faults.is_empty() { Ok(lines) } else { Err(faults) }
 }
 
-/// Returns the separator and the cells if `line` is the header. Excel's "Unicode text" format uses tabs.
+/// Returns the separator and the cells if `line` is a CSV header with the columns `code` and `name_zh`. Excel's "Unicode text"
+/// format uses tabs.
 fn header(line: &str) -> Option<(u8, Vec<String>)> {
     let mut heads = b",\t;".iter().map(|&separator| (separator, fields(line, separator)));
     heads.find(|(_, head)| column(head, "code").is_some() && column(head, "name_zh").is_some())

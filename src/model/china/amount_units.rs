@@ -3,7 +3,7 @@
 
 use crate::china::codes::CodeLists;
 
-/// Returns whether an attribute, given by local name and value, declares a unit other than yuan.
+/// Returns whether an XML attribute of an amount, given by local name and value, declares a currency or unit other than yuan.
 pub fn is_other_than_yuan(attribute: &str, value: &str) -> bool {
     let is_one_of = |allowed: &[&str]| value.is_empty() || allowed.contains(&value.to_lowercase().as_str());
     match attribute.to_lowercase().as_str() {
@@ -17,8 +17,8 @@ pub fn is_other_than_yuan(attribute: &str, value: &str) -> bool {
     }
 }
 
-/// Returns whether a `unit` value names an organisation, since 单位 also means the provider or employer. Only clear cases
-/// count, because a number may be a multiplier or a unit code.
+/// Returns whether the value of an XML `unit` attribute names an organisation instead of a unit of money, since 单位 also means
+/// the provider or employer. Only clear cases count, because a number may be a multiplier or a unit code.
 fn is_organisation(value: &str) -> bool {
     let find = |list: &str| CodeLists::embedded().get(list).and_then(|list| list.find(value));
     let is_bank = find("bank").is_some_and(|bank| bank.code == value) && find("currency").is_none();

@@ -140,29 +140,30 @@ static EMBEDDED: LazyLock<CodeLists> = LazyLock::new(embedded);
 static WITH_BANKS: OnceLock<CodeLists> = OnceLock::new();
 
 impl CodeLists {
-    /// Returns the built-in lists, including the banks that the operator added.
+    /// Returns the built-in code lists, including the banks that the operator added.
     pub fn embedded() -> &'static Self {
         WITH_BANKS.get().unwrap_or_else(|| LazyLock::force(&EMBEDDED))
     }
 
-    /// A list by its name.
+    /// Returns the code list with this name, if any.
     pub fn get(&self, list: &str) -> Option<&Arc<CodeList>> {
         self.lists.get(list)
     }
 
-    /// Names of all lists.
+    /// Returns the names of all code lists.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.lists.keys().map(String::as_str)
     }
 }
 
-/// Returns whether a list contains exactly this code, not counting names and aliases. Returns `None` if the list does not
-/// exist.
+/// Returns whether the code list named `list` contains exactly this code, not counting names and aliases. Returns `None` if the
+/// list does not exist.
 pub fn has(list: &str, code: &str) -> Option<bool> {
     CodeLists::embedded().get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
 }
 
-/// Registers the operator's banks, all or none. A row with a known code adds an alias for that bank.
+/// Adds the rows of the operator's `added-banks.csv` to the bank code list, or none of them if any is invalid. A row with a
+/// known code adds an alias for that bank.
 pub(super) fn add_banks(lines: Vec<AddedRow>) -> Result<(), Vec<Fault>> {
     let mut all = CodeLists::clone(&EMBEDDED);
     let mut banks = Arc::unwrap_or_clone(all.lists.remove("bank_codes").unwrap_or_default());
@@ -227,7 +228,8 @@ fn embedded() -> CodeLists {
     CodeLists { lists }
 }
 
-/// Reads a CSV: the code is in `code`, `item_code`, `dept_no` or `prefix`, the names in `name_zh` and `name_en`.
+/// Parses the CSV text of a code list. The code is in the column `code`, `item_code`, `dept_no` or `prefix`, and the names are
+/// in `name_zh` and `name_en`.
 fn entries_of(file: &str) -> Vec<Entry> {
     let mut lines = file.lines();
     let columns: Vec<&str> = lines.next().unwrap_or_default().split(',').collect();
@@ -250,7 +252,7 @@ fn entries_of(file: &str) -> Vec<Entry> {
     entries
 }
 
-/// Normalises a value for lookup.
+/// Normalises a value for lookup in a code list: half-width, upper case and without spaces.
 fn key(value: &str) -> String {
     text::compact_upper(value, MAX_KEY_LENGTH)
 }

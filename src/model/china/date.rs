@@ -86,8 +86,8 @@ fn is_noon_or_midnight(value: &str) -> bool {
     unit.is_some_and(|unit| unit.starts_with(['点', '时']) && !unit.contains('秒'))
 }
 
-/// Rejects ranges that would be misparsed. In `9:00-11:00` the second time would be read as a zone offset. In `2017年1-3月` and
-/// `2017.1-3` the second month would be read as a day.
+/// Rejects a range of hours or months that would be misparsed. In `9:00-11:00` the second time would be read as a zone offset,
+/// and in `2017年1-3月` or `2017.1-3` the second month as a day. `value` is the raw input and `text` its normalised form.
 fn reject_range(value: &str, text: &str, expected: &'static str) -> Result<(), InvalidValue> {
     let mut separators =
         value.chars().take(MAX_LENGTH).map(text::half_width).filter(|c| !c.is_ascii_digit() && !c.is_whitespace());
@@ -144,7 +144,8 @@ pub fn yyyymm(value: &str) -> Result<String, InvalidValue> {
     Ok(format!("{year:04}{month:02}"))
 }
 
-/// Trims the value, limits its length, converts it to half-width, and replaces Chinese units with dashes and colons.
+/// Prepares a date or time for parsing: trims it, limits its length, converts it to half-width, and replaces Chinese units such
+/// as 年 with dashes and colons.
 fn normalize_text(value: &str) -> Cow<'_, str> {
     let value = value.trim();
     if value.len() <= MAX_LENGTH && value.is_ascii() {
@@ -158,7 +159,7 @@ fn normalize_text(value: &str) -> Cow<'_, str> {
     Cow::Owned(text.trim_end_matches(['-', ':', ' ']).to_owned())
 }
 
-/// Parses exactly `yyyy-mm` into year and month.
+/// Parses a four-digit year and a month, separated by `-`, `/` or `.`, into (year, month). Returns `None` if anything follows.
 fn month_parts(text: &str) -> Option<(u32, u32)> {
     let mut parts = text.split(['-', '/', '.']);
     let month = number(parts.next().filter(|year| year.len() == 4)?).zip(number(parts.next()?));

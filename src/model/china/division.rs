@@ -82,7 +82,8 @@ fn table() -> FxHashMap<u64, Division> {
     table
 }
 
-/// Adds a county from the history table unless the 2017 edition has it. If a code had several names, the last one wins.
+/// Adds a former county or prefecture, valid until the year `until`, to the division table, unless the 2017 edition has its
+/// six-digit code. If a code had several names, the last one wins.
 fn add_former(table: &mut FxHashMap<u64, Division>, county: u64, name: &'static str, until: Option<u16>) {
     let code = county * 1_000_000;
     let (level, parent) = if county.is_multiple_of(100) { (2, 220_000_000_000) } else { (3, county / 100 * 100_000_000) };
@@ -95,7 +96,8 @@ fn add_former(table: &mut FxHashMap<u64, Division>, county: u64, name: &'static 
     }
 }
 
-/// Registers the operator's divisions, all or none. Built-in codes are skipped, so the file may be a complete new edition.
+/// Registers the rows of the operator's `added-divisions.csv`, or none of them if any is invalid. Built-in codes are skipped,
+/// so the file may be a complete new edition.
 pub(super) fn add(lines: Vec<AddedRow>) -> Result<(), Vec<Fault>> {
     let mut lines: Vec<(Option<u64>, AddedRow)> = lines.into_iter().map(|line| (widen(&line.code), line)).collect();
     // Sort parents before their children.
@@ -135,7 +137,7 @@ pub fn find(code: &str) -> Option<&'static Division> {
     listed(widen(code)?)
 }
 
-/// The known county that contains this code.
+/// Returns the known county that contains this twelve-digit division code.
 fn county_of(code: u64) -> Option<&'static Division> {
     listed(code / 1_000_000 * 1_000_000).filter(|county| county.level == 3)
 }
@@ -155,7 +157,8 @@ fn is_missing_from_tables(code: u64) -> bool {
     listed(code).is_none() && county_of(code).is_some_and(|county| county.kind != "former")
 }
 
-/// Returns the twelve-digit code of the closest known ancestor, or `None` for the province.
+/// Returns the twelve-digit code of the closest known administrative division above `code`. Returns `None` for the province and
+/// for unknown codes.
 pub fn parent(code: &str) -> Option<String> {
     let code = widen(code)?;
     let found = nearest(code)?;
@@ -170,16 +173,16 @@ pub fn all() -> Vec<&'static Division> {
     all
 }
 
-/// Validates a Jilin code of 6, 9 or 12 digits and pads it to twelve. Any township or village code of a known county is
-/// accepted.
+/// Validates an administrative division code of Jilin with 6, 9 or 12 digits, and pads it to twelve. Any township or village
+/// code of a known county is accepted.
 pub fn normalise(value: &str) -> Result<String, InvalidValue> {
     let code = text::compact_upper(value, 12);
     let number = widen(&code).ok_or_else(|| invalid("the division code has an invalid format"))?;
     nearest(number).map(|_| format!("{number:012}")).ok_or_else(|| invalid("no division ever had this code"))
 }
 
-/// Like [`normalise`], but also takes well-formed codes of other provinces, which the table does not list: for registered
-/// residence and places of origin.
+/// Validates a division code and pads it to twelve digits like [`normalise`], but also accepts well-formed codes of other
+/// provinces, which the table does not list. For registered residences and places of origin.
 pub fn normalise_anywhere(value: &str) -> Result<String, InvalidValue> {
     let code = text::compact_upper(value, 12);
     let number = widen(&code).ok_or_else(|| invalid("the division code has an invalid format"))?;
@@ -225,13 +228,14 @@ fn without_kind(name: &str) -> &str {
     kinds.iter().find_map(|kind| name.strip_suffix(kind)).unwrap_or(name)
 }
 
-/// Returns the concatenated known names from the province down, e.g. `吉林省长春市二道区`.
+/// Returns the full name of the division with this code, from the province down, e.g. `吉林省长春市二道区`.
 pub fn full_name(value: &str) -> Result<String, InvalidValue> {
     let names = path(value)?;
     Ok(names.concat())
 }
 
-/// Returns the known names from the province down, one per level.
+/// Returns the names of the division with this code and of its ancestors, from the province down. Unlisted townships and
+/// villages are omitted.
 pub fn path(value: &str) -> Result<Vec<&'static str>, InvalidValue> {
     let code = text::compact_upper(value, 12);
     let mut current = widen(&code).and_then(nearest).ok_or_else(|| invalid("no division ever had this code"))?;
@@ -244,8 +248,8 @@ pub fn path(value: &str) -> Result<Vec<&'static str>, InvalidValue> {
     Ok(names)
 }
 
-/// Returns whether an ID number may start with these six digits: a current or former county of Jilin, or any code of another
-/// province.
+/// Returns whether a resident ID number may start with these six digits: a current or former county of Jilin, or any code of
+/// another province.
 pub fn is_issuing_place(six: &str) -> bool {
     let is_listed = |code: &str| find(code).is_some_and(|division| division.level >= 2);
     // GB/T 2260 gives 01 to the districts of a city together (市辖区); the tables leave it out.
@@ -281,7 +285,8 @@ pub fn stem(code: &str) -> &str {
     [2, 4, 6, 9].into_iter().find(is_padding).map_or(code, |length| &code[..length])
 }
 
-/// Returns the first and last twelve-digit codes with this prefix. Digit-only bounds work in any database collation.
+/// Returns the first and last twelve-digit division codes that start with `digits`. Digit-only bounds work in any database
+/// collation.
 pub fn range(digits: &str) -> [String; 2] {
     [format!("{digits:0<12}"), format!("{digits:9<12}")]
 }

@@ -2,7 +2,8 @@
 
 use super::{bank, phone, resident_id::has_identity_number, text};
 
-/// Returns a key for display in pages, traces and dead letters: `***` if it may identify a person.
+/// Returns a source record's key for display in pages, traces and dead letters: unchanged, or `***` if it may identify a
+/// person.
 pub fn for_display(key: &str) -> &str {
     if is_personal(key) { "***" } else { key }
 }
@@ -17,8 +18,8 @@ pub fn without_birth_date(number: &str) -> String {
     }
 }
 
-/// Returns whether a key contains a name, a birth date, or an ID, mobile or bank card number, ignoring spaces. This happens
-/// when columns are shifted, or when a system keys people by phone number.
+/// Returns whether a source record's key contains a name, a birth date, or a resident ID, mobile or bank card number, ignoring
+/// spaces. This happens when columns are shifted, or when a system keys people by phone number.
 fn is_personal(key: &str) -> bool {
     // The reference of a person who is identified only by an ID number.
     if key.starts_with("hash:") {
@@ -35,7 +36,8 @@ fn is_personal(key: &str) -> bool {
     has_identity_number(&key) || has_name(&key) || key.split(|c: char| !c.is_ascii_alphanumeric()).any(is_revealing)
 }
 
-/// Returns whether the key may contain a name: two or more consecutive ideographs that are not part of a document number.
+/// Returns whether a record key may contain a person's name: two or more consecutive Chinese characters that are not part of an
+/// official document number.
 fn has_name(key: &str) -> bool {
     let is_of_name = |c: char| text::is_ideograph(c) || text::is_dot(c);
     let mut rest = key;
@@ -50,7 +52,8 @@ fn has_name(key: &str) -> bool {
     false
 }
 
-/// Returns whether `word` starts an official document number such as `吉民救字[2017]1号`: office, optional year, number.
+/// Returns whether `word` and the text `after` it form an official document number such as `吉民救字[2017]1号`: office, optional
+/// year, number.
 fn is_document(word: &str, after: &str) -> bool {
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     let Some((serial, _)) = after.split_once('号') else { return false };
@@ -61,8 +64,8 @@ fn is_document(word: &str, after: &str) -> bool {
     is_office(word.trim_end_matches('第')) && digits(&number.replacen('第', "", 1))
 }
 
-/// Returns whether `word` is the abbreviation of an issuing office. 民 and 发 are common in names, so the whole word must
-/// match, and doubtful cases do not.
+/// Returns whether `word` is the abbreviation of a civil affairs office as used in document numbers, such as `吉民发`. 民 and 发 are
+/// common in names, so the whole word must match, and doubtful cases do not.
 fn is_office(word: &str) -> bool {
     // The province and its cities, except 白, which is a common surname.
     const REGIONS: [char; 7] = ['吉', '长', '四', '辽', '通', '松', '延'];

@@ -23,7 +23,7 @@ impl KeyedHash {
         hexed(self.mac.of(text.as_bytes()))
     }
 
-    /// Returns the key as hex, for the opaque container that passes it to mapping scripts.
+    /// Returns the secret HMAC key as hex, for the opaque container that passes it to mapping scripts.
     pub fn key_hex(&self) -> String {
         hex::encode(&self.key)
     }

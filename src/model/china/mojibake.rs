@@ -17,7 +17,8 @@ pub const MOJIBAKE: Code = Code::new(3107);
 /// Surnames whose GBK bytes are also the start of a Chinese character in UTF-8.
 const SURNAMES: [char; 6] = ['濮', '宓', '璩', '琚', '骞', '蹇'];
 
-/// The repaired text, or the text itself if it shows no sign of damage.
+/// Repairs Chinese text that was decoded with the wrong character set, or returns it unchanged if it shows no sign of damage.
+/// Fails if it has already lost characters (U+FFFD).
 pub fn repair(text: &str) -> Result<Cow<'_, str>, InvalidValue> {
     if text.contains('\u{fffd}') {
         return Err(InvalidValue::new(
@@ -30,8 +31,8 @@ pub fn repair(text: &str) -> Result<Cow<'_, str>, InvalidValue> {
     Ok(repaired.map_or(Cow::Borrowed(text), Cow::Owned))
 }
 
-/// Returns whether the text has no ideographs and at least half of its characters are non-ASCII. No European language is
-/// written that way.
+/// Returns whether the text looks like Chinese misread as Latin-1: it has no ideographs, and at least half of its characters
+/// are non-ASCII. No European language is written that way.
 fn looks_like_latin(text: &str) -> bool {
     let (mut high, mut all) = (0, 0);
     for c in text.chars().filter(|c| !c.is_whitespace()) {
@@ -83,7 +84,7 @@ fn is_truncated_utf8(whole: &[u8]) -> bool {
 }
 
 /// Encodes text as latin-1 or its superset windows-1252, which MySQL calls latin1. U+0080 to U+00FF map to their own byte
-/// value.
+/// value. Returns `None` if a character is in neither.
 fn latin_bytes(text: &str) -> Option<Vec<u8>> {
     let mut bytes = Vec::with_capacity(text.len());
     for c in text.chars() {

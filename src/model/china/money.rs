@@ -57,8 +57,9 @@ pub fn yuan(value: &str) -> Result<String, InvalidValue> {
     render(amount, EXPECTED)
 }
 
-/// Converts to half-width and removes spaces, except between two numbers: `300 200` and `300, 200` may be two amounts in one
-/// cell.
+/// Prepares an amount of money for parsing: converts it to half-width, expands lossless scientific notation and removes spaces.
+/// Spaces between two numbers stay, because `300 200` and `300, 200` may be two amounts in one cell. Overlong input gives an
+/// empty string.
 fn figure(value: &str) -> String {
     let mut figure = String::new();
     let mut gap = None;
@@ -99,7 +100,8 @@ fn expand_exponent(figure: &str) -> Option<String> {
     if is_exact { Decimal::from_scientific(figure).ok().map(|amount| amount.normalize().to_string()) } else { None }
 }
 
-/// Returns whether all commas are valid thousands separators. `1200,300` may be two amounts, and `0,500` may be a half.
+/// Returns whether all commas in an amount are valid thousands separators. `1200,300` may be two amounts, and `0,500` may be a
+/// half. `is_masked` allows any first group, as printed by a format mask such as `9999,999.99`.
 fn has_valid_grouping(digits: &str, is_masked: bool) -> bool {
     let whole = digits.split('.').next().unwrap_or_default();
     let leads = |first: &str| !first.is_empty() && (is_masked || (first != "0" && first.trim_start_matches('0').len() <= 3));

@@ -117,8 +117,8 @@ static FIRST_CHARS: LazyLock<Vec<char>> = LazyLock::new(|| {
     first
 });
 
-/// Classifies a placeholder name for the person index, using [`unnamed`] and the phrase patterns. Returns `None` for a real
-/// name.
+/// Classifies a placeholder in a name field, such as 不详 or 弃婴, for person matching. It recognises the words of [`unnamed`] and
+/// further phrases. Returns `None` for a real name.
 pub fn nameless(text: &str) -> Option<Unnamed> {
     let listed = |text: &str| unnamed(text).or_else(|| phrase(text));
     listed(text).or_else(|| listed(strip_marker(text)?).filter(|kind| *kind == Unnamed::Somebody))
@@ -135,7 +135,8 @@ fn phrase(text: &str) -> Option<Unnamed> {
     }
 }
 
-/// Strips the suffix with which a hospital ward tells unnamed patients apart: 无名A, 新生儿-1, 无名#3.
+/// Strips the suffix with which a hospital ward tells unnamed patients apart: 无名A, 新生儿-1, 无名#3. Returns `None` if there is no
+/// such suffix.
 fn strip_marker(text: &str) -> Option<&str> {
     let word = text.trim_end_matches(|c: char| half_width(c).is_ascii());
     let letters = text[word.len()..].chars().filter(|c| c.is_alphabetic()).count();
@@ -147,7 +148,8 @@ fn matches_phrase(text: &str, phrase: &[&str]) -> bool {
     part.split('|').filter_map(|word| text.strip_prefix(word)).any(|text| matches_phrase(text, rest))
 }
 
-/// Classifies a placeholder name for mapping scripts. Returns `None` for a real name. An empty string is a placeholder.
+/// Classifies a placeholder in a name field, such as 不详 or 弃婴, for mapping scripts. Returns `None` for a real name. An empty
+/// string is a placeholder.
 pub fn unnamed(text: &str) -> Option<Unnamed> {
     let text = text.trim();
     // Fast path: a placeholder starts with one of a few characters, or contains a character that names do not have.
@@ -176,7 +178,7 @@ pub fn unnamed(text: &str) -> Option<Unnamed> {
     is_somebody.then_some(Unnamed::Somebody)
 }
 
-/// Returns the normalised text before the first bracket.
+/// Returns the text before the first bracket, in half-width lower case and without whitespace.
 fn text_before_bracket(text: &str) -> String {
     text.split(['(', '（', '[', '【']).next().unwrap_or_default().chars().filter_map(normalize_char).collect()
 }
@@ -192,7 +194,7 @@ fn normalize_char(c: char) -> Option<char> {
     (!c.is_whitespace()).then(|| c.to_ascii_lowercase())
 }
 
-/// Converts a character to half-width, and simplifies the few traditional characters that occur in these words.
+/// Converts a character to half-width, and simplifies the few traditional characters that occur in placeholder names.
 fn plain(c: char) -> char {
     match half_width(c) {
         '無' => '无',

@@ -10,10 +10,10 @@ pub struct HouseholdRecord<'a> {
     pub own: bool,
 }
 
-/// Returns the households that the person belongs to.
+/// Returns the households that a person belongs to, from `records`, in which `own` marks those that name the person.
 ///
-/// A `household` record is authoritative. A case's applicant counts as a member only if the household has no such record,
-/// because an old case still names people who have left, and a filing may name an official.
+/// A `household` record is authoritative. An assistance case's applicant counts as a member only if the household has no such
+/// record, because an old case still names people who have left, and an oversight filing may name an official.
 pub fn households_of_person<'a>(records: impl Iterator<Item = HouseholdRecord<'a>> + Clone) -> BTreeSet<&'a str> {
     let described: BTreeSet<&str> =
         records.clone().filter(|record| record.dataset == "household").map(|record| record.household).collect();

@@ -102,7 +102,7 @@ impl ResidentId {
         Date::from_calendar_date(year, month, u8::try_from(number(&self.chars[12..14])).ok()?).ok()
     }
 
-    /// The 18 characters.
+    /// Returns the 18 characters of the resident ID number.
     pub fn as_str(&self) -> &str {
         // Only ASCII digits and `X` are ever stored.
         std::str::from_utf8(&self.chars).unwrap_or_default()
@@ -113,7 +113,7 @@ impl ResidentId {
         self.date().unwrap_or(Date::MIN)
     }
 
-    /// `1` male when digit 17 is odd, else `2` female (GB/T 2261.1).
+    /// Returns the holder's sex code (GB/T 2261.1): `1` for male if digit 17 is odd, or else `2` for female.
     pub fn sex(&self) -> &'static str {
         if self.chars[16] % 2 == 1 { "1" } else { "2" }
     }
@@ -125,13 +125,14 @@ impl ResidentId {
 }
 
 impl fmt::Debug for ResidentId {
-    /// Masked: a number must not reach a log by accident.
+    /// Writes the resident ID number masked, so that it cannot reach a log by accident.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&super::text::mask(self.as_str()))
     }
 }
 
-/// Classifies an ID number, given the birth date stated elsewhere in the row, if any.
+/// Rates how reliable a resident ID number is as evidence of identity, given the birth date stated elsewhere in the row, if
+/// any.
 pub fn classify(text: &str, stated_birth: Option<Date>) -> IdNumberClass {
     let Ok(id) = ResidentId::parse(text) else { return IdNumberClass::Bad };
     let far = stated_birth.is_some_and(|stated| (stated - id.birth_date()).whole_days().abs() > BIRTH_DATE_TOLERANCE_DAYS);
@@ -146,7 +147,7 @@ fn invalid(message: &'static str) -> InvalidValue {
     InvalidValue::new(RESIDENT_ID, message, EXPECTED)
 }
 
-/// The check character of the first 17 digits.
+/// Computes the check character of a resident ID number from its first 17 digits.
 fn check_character(chars: &[u8; 18]) -> u8 {
     let sum: u32 = chars.iter().zip(WEIGHTS).map(|(digit, weight)| u32::from(digit.wrapping_sub(b'0')) * weight).sum();
     CHECK[sum as usize % 11]
@@ -156,8 +157,8 @@ fn number(digits: &[u8]) -> u32 {
     digits.iter().fold(0, |sum, digit| sum * 10 + u32::from(digit - b'0'))
 }
 
-/// Converts to half-width upper case without spaces, and returns the characters and their count. Rejects more than 18
-/// characters.
+/// Converts a resident ID number to half-width upper case without spaces, and returns its characters and their count. Rejects
+/// more than 18 characters, and any but digits and `X`.
 fn compact(text: &str) -> Result<([u8; 18], usize), InvalidValue> {
     let mut chars = [0; 18];
     let mut length = 0;
@@ -172,8 +173,8 @@ fn compact(text: &str) -> Result<([u8; 18], usize), InvalidValue> {
     Ok((chars, length))
 }
 
-/// Returns whether a key contains an ID number: a run of 15 or 18 digits, 17 digits and an X, or a valid number inside a
-/// longer run.
+/// Returns whether a record key may contain a resident ID number: a run of 15 or 18 digits, 17 digits and an X, or a valid
+/// number inside a longer run.
 pub fn has_identity_number(key: &str) -> bool {
     let key = text::compact_upper(key, key.len());
     let mut rest = key.as_str();

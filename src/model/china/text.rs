@@ -76,7 +76,8 @@ pub fn visible_text(text: &str) -> String {
         .collect()
 }
 
-/// Normalises a name for comparison.
+/// Normalises a name for comparison: removes whitespace and invisible characters, applies NFKC, and unifies middle dots and
+/// look-alike radicals.
 pub fn comparison_form(name: &str) -> String {
     nfkc(&visible_text(name)).into_owned()
 }
@@ -103,8 +104,8 @@ fn starred(text: &str, head: usize, tail: usize) -> String {
     text.chars().enumerate().map(|(index, c)| if index < head || index + tail >= count { c } else { '*' }).collect()
 }
 
-/// Masks a person's field for pages and commands. A birth date is masked entirely, because it is the only part that a masked
-/// ID number hides.
+/// Masks `text`, the value of the person field named `field`, for console pages and CLI output. A birth date is masked
+/// entirely, because it is the only part that a masked ID number hides.
 pub fn mask_field(field: &str, text: &str) -> String {
     match field {
         "birth_date" => starred(text, 0, 0),
@@ -114,7 +115,7 @@ pub fn mask_field(field: &str, text: &str) -> String {
     }
 }
 
-/// The half-width form of one full-width character.
+/// Returns the half-width form of a full-width character. Other characters are unchanged.
 pub fn half_width(c: char) -> char {
     match c {
         '\u{ff01}'..='\u{ff5e}' => char::from_u32(u32::from(c) - 0xfee0).unwrap_or(c),
@@ -141,7 +142,7 @@ pub fn without_apostrophe(number: &str) -> &str {
 /// The most common Chinese surnames, which cover nearly everybody.
 pub const SURNAMES: &str = "王李张刘陈杨赵黄周吴徐孙胡朱高林何郭马罗梁宋郑谢韩唐冯于董萧程曹袁邓许傅沈曾彭吕苏卢蒋蔡贾丁魏薛叶阎余潘杜戴夏钟汪田任姜范方石姚谭廖邹熊金陆郝孔白崔康毛邱秦江史顾侯邵孟龙万段雷钱汤尹黎易常武乔贺赖龚文朴";
 
-/// A Chinese character, of the basic set or an extension.
+/// Returns whether `c` is a Chinese character, of the basic set or an extension.
 pub fn is_ideograph(c: char) -> bool {
     matches!(c, '\u{3400}'..='\u{4dbf}' | '\u{4e00}'..='\u{9fff}' | '\u{f900}'..='\u{faff}' | '\u{20000}'..='\u{3ffff}' | '〇')
 }
@@ -173,7 +174,8 @@ fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200f}' | '\u{feff}' | '\u{2060}')
 }
 
-/// Parses yes or no as forms and exports write it, ignoring case and character width. An empty string means no.
+/// Parses yes or no as forms and exports write it (`1`, `Y`, `是`, …), ignoring case and character width. An empty string means
+/// no, and unknown text gives `None`.
 pub fn yes_or_no(said: &str) -> Option<bool> {
     match compact_upper(said, 8).as_str() {
         "1" | "1.0" | "TRUE" | "T" | "YES" | "Y" | "是" => Some(true),

@@ -44,7 +44,8 @@ pub trait Target: Send + Sync {
         512
     }
 
-    /// How many of the first `deliveries` fit into one request. Only a webhook that takes batches has such a limit.
+    /// Returns how many of the first `deliveries` fit into one HTTP request. The default is all, because only a webhook that
+    /// takes batches has such a limit.
     fn request_size(&self, deliveries: &[Delivery]) -> usize {
         deliveries.len()
     }

@@ -82,14 +82,15 @@ pub fn digest<P: AsRef<[u8]>>(parts: impl IntoIterator<Item = P>) -> [u8; 32] {
     sha256(&framed(&[], parts))
 }
 
-/// Hashes the parts into an id: the first 16 bytes of [`digest`] in hex, or the locality `prefix` followed by part of the digest.
+/// Hashes the parts into an id: the first 16 bytes of [`digest`] in hex, or `prefix` followed by part of the digest. The prefix
+/// keeps neighbouring records together in database indexes.
 fn derive_at(prefix: Option<&str>, parts: &[&[u8]]) -> String {
     let digest = digest(parts);
     prefix.map_or_else(|| unlike_numbers(&digest[..16]), |prefix| grouped(prefix, &digest))
 }
 
-/// Hex-encodes a digest so that it cannot be mistaken for an ID number. While the hex has 15 consecutive decimal digits (one
-/// id in 150), the digest is hashed again and truncated to the same length.
+/// Hex-encodes a digest so that it cannot be mistaken for a resident ID number. While the hex has 15 consecutive decimal digits
+/// (one id in 150), the digest is hashed again and truncated to the same length.
 ///
 /// Ids appear in logs, lists and queues, where such runs of digits are redacted or raise an alert.
 pub fn unlike_numbers(digest: &[u8]) -> String {
@@ -151,13 +152,14 @@ fn end_of_groups(text: &str) -> usize {
 }
 
 impl EventId {
-    /// Derives an event id, so that the same version of a source object always has the same id. The sequence is included
-    /// because a state that returns (suspended, paid, suspended again) is a new change.
+    /// Derives an event id, so that the same version of a source record always has the same id. `sequence`, the record's
+    /// version number, is included because a state that returns (suspended, paid, suspended again) is a new change.
     pub fn derive(system: &System, object: &str, key: &str, content: &ContentHash, sequence: i64) -> Self {
         Self::at(None, system, object, key, content, sequence)
     }
 
-    /// Like [`Self::derive`], with an optional locality prefix.
+    /// Derives an event id like [`Self::derive`], starting with `prefix` if given. The prefix keeps neighbouring records
+    /// together in database indexes.
     pub fn at(prefix: Option<&IdPrefix>, system: &System, object: &str, key: &str, content: &ContentHash, sequence: i64) -> Self {
         let sequence = sequence.to_be_bytes();
         let (system, content) = (system.as_str().as_bytes(), content.as_str().as_bytes());
@@ -165,8 +167,8 @@ impl EventId {
         Self::new(derive_at(prefix.map(IdPrefix::as_str), &parts))
     }
 
-    /// Derives the id of the withdrawal that an occurrence of this event causes for a receiver. It has the same prefix as the
-    /// object's other ids.
+    /// Derives the id of the delete event that withdraws a record from the partner `receiver`, as caused by this event in
+    /// `occurrence` (one appearance at its source). It has the same index prefix as the record's other ids.
     #[must_use]
     pub fn withdrawal(&self, occurrence: &str, receiver: &str) -> Self {
         Self::new(Occurrence::derive(self, &format!("withdrawal/{occurrence}/{receiver}")).as_str())
@@ -174,14 +176,16 @@ impl EventId {
 }
 
 impl DeliveryId {
-    /// Derives a delivery id from the occurrence, not from the event id. If an object changes from A to B and back within one
-    /// source clock tick, both As have the same event id, but the second is not a duplicate.
+    /// Derives the id of one delivery to a subscription from the occurrence (one appearance of a record at its source), not
+    /// from the event id. If a record changes from A to B and back within one source clock tick, both As have the same event
+    /// id, but the second is not a duplicate.
     pub fn derive(occurrence: &Occurrence, subscription: &SubscriptionId) -> Self {
         let parts: [&[u8]; 3] = [b"delivery", occurrence.as_str().as_bytes(), subscription.as_str().as_bytes()];
         Self::new(derive_at(prefix_of(occurrence.as_str()), &parts))
     }
 
-    /// Returns the locality prefix, which the delivery shares with its occurrence. `None` if the hub's ids have no prefixes.
+    /// Returns the id's locality prefix, which keeps the deliveries of neighbouring source rows together in database indexes.
+    /// Returns `None` if the hub's ids have no prefixes.
     pub fn prefix(&self) -> Option<&str> {
         prefix_of(self.as_str())
     }
@@ -192,7 +196,8 @@ impl Occurrence {
         Self::new(derive_at(prefix_of(event.as_str()), &[b"occurrence", event.as_str().as_bytes(), origin.as_bytes()]))
     }
 
-    /// Like [`Self::derive`], but with its own locality prefix: that of the row in its file.
+    /// Derives the id of one appearance of an event at `origin`, like [`Self::derive`]. It starts with `prefix`, which reflects
+    /// the row's position in its file, instead of the event id's prefix.
     pub fn at(prefix: &IdPrefix, event: &EventId, origin: &str) -> Self {
         Self::new(derive_at(Some(prefix.as_str()), &[b"occurrence", event.as_str().as_bytes(), origin.as_bytes()]))
     }
@@ -213,10 +218,10 @@ pub fn bytes_of(value: &impl Serialize) -> Vec<u8> {
     bytes
 }
 
-/// Derives the id of a source object from `/systems/<slug>`, its schema name and the source's key. The object's latest
-/// version is stored under this id.
+/// Derives the id that all versions of a source record share, from `/systems/<slug>`, its schema name and its key (`subject`).
+/// The record's latest version is stored under this id.
 ///
-/// `event` is the id of an event about the object. The result has a locality prefix only if `event` has one.
+/// `event` is the id of an event about the record. The result has a locality prefix only if `event` has one.
 pub fn object_of(event: &str, source: &str, dataschema: &str, subject: &str) -> String {
     object_by(if prefix_of(event).is_some() { IdScheme::Prefixed } else { IdScheme::Hashed }, source, dataschema, subject)
 }
@@ -238,7 +243,8 @@ fn object_by(ids: IdScheme, source: &str, dataschema: &str, subject: &str) -> St
     }
 }
 
-/// Returns an object's id under both id schemes, for callers that have no event about it.
+/// Returns both ids under which a source record may be stored, first the plain hash and then the prefixed form. For callers
+/// that have no event about it to show which scheme the hub uses.
 pub fn objects_of(source: &str, dataschema: &str, subject: &str) -> [String; 2] {
     [IdScheme::Hashed, IdScheme::Prefixed].map(|ids| object_by(ids, source, dataschema, subject))
 }

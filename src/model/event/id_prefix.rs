@@ -28,8 +28,9 @@ const LENGTH: usize = PREFIX_LENGTH + 22;
 pub struct IdPrefix(String);
 
 impl IdPrefix {
-    /// Derives the prefix from the digits of a source key. A trailing month, as in payment numbers, is the same for many keys
-    /// and is not used for the position.
+    /// Derives an id prefix from the digits of a source record's key, so that consecutive keys get adjacent ids. `list` names
+    /// the series of keys, such as source and schema. A trailing month, as in payment numbers, is the same for many keys and is
+    /// not used for the position.
     pub fn of_key(list: &[&str], key: &str) -> Self {
         let digits: Vec<u8> = key.bytes().filter(u8::is_ascii_digit).collect();
         let (number, month) = match digits.split_last_chunk::<6>() {
@@ -40,7 +41,8 @@ impl IdPrefix {
         Self::new(list, month, last.iter().fold(0, |sum, digit| sum * 10 + u64::from(digit - b'0')))
     }
 
-    /// Derives the prefix of a sequentially read row from its origin, `<source>#<row>`.
+    /// Derives an id prefix from a row's origin, `<source>#<row>`, so that consecutive rows get adjacent ids. Returns `None` if
+    /// the origin has no row number.
     pub fn of_row(origin: &str) -> Option<Self> {
         let (source, row) = origin.rsplit_once('#')?;
         Some(Self::new(&[source], &[], row.parse().ok()?))
@@ -61,7 +63,8 @@ fn is_month(digits: [u8; 6]) -> bool {
     matches!(digits, [b'1', b'9', ..] | [b'2', b'0', ..]) && matches!(digits[4..], [b'0', b'1'..=b'9'] | [b'1', b'0'..=b'2'])
 }
 
-/// Returns the locality prefix of an id, if it has one.
+/// Returns the locality prefix of an id, if it has one: the leading part that keeps neighbouring records together in database
+/// indexes.
 pub(super) fn prefix_of(id: &str) -> Option<&str> {
     let bytes = id.as_bytes();
     let has_prefix = bytes.len() == LENGTH
@@ -70,8 +73,8 @@ pub(super) fn prefix_of(id: &str) -> Option<&str> {
     if has_prefix { id.get(..PREFIX_LENGTH) } else { None }
 }
 
-/// Joins a prefix and a hash into an id. Each group starts with a letter, so that no run of digits looks like a personal
-/// number.
+/// Joins a prefix and a hash into an id. Each group starts with an alphabetic character, so that no run of digits looks like a
+/// resident ID or phone number.
 pub(super) fn grouped(prefix: &str, digest: &[u8; 32]) -> String {
     let (text, mut id) = (hexed(&digest[..9]), String::with_capacity(LENGTH));
     id.push_str(prefix);
@@ -86,7 +89,8 @@ fn letter(byte: u8) -> char {
     char::from(b'a' + byte % 6)
 }
 
-/// Returns whether a string has the format of a derived id, and so cannot contain other data.
+/// Returns whether a string has the format of the hub's hash-derived ids (event, occurrence or delivery), and so cannot contain
+/// other data.
 pub fn is_derived(text: &str) -> bool {
     let digits = |text: &str| text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     match prefix_of(text) {

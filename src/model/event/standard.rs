@@ -33,7 +33,7 @@ pub struct Attributes {
 }
 
 impl Attributes {
-    /// Names schemas below this URL.
+    /// Creates a serializer that writes each event's `dataschema` as a URL below `prefix`.
     pub fn with_prefix(prefix: &str) -> Self {
         Self { prefix: prefix.trim_end_matches('/').to_owned() }
     }
@@ -50,12 +50,12 @@ impl Attributes {
         bytes_of(&parts)
     }
 
-    /// The same as [`Self::bytes`], for embedding in an API response.
+    /// Returns the event as the partner receives it, like [`Self::bytes`] but as a JSON value for embedding in an API response.
     pub fn value(&self, event: &Event) -> Value {
         serde_json::from_slice(&self.bytes(event)).unwrap_or_default()
     }
 
-    /// The attributes whose delivered value differs from the stored one.
+    /// Returns the names and values of the event attributes that a partner receives in another form than the hub stores.
     fn replaced<R: Serialize>(&self, event: &Event<R>) -> Vec<(&'static str, Value)> {
         let separator = if self.prefix.is_empty() { "" } else { "/" };
         let mut replaced = vec![
@@ -74,7 +74,8 @@ impl Attributes {
 }
 
 impl<R> Event<R> {
-    /// The `id` that a partner sees on this copy.
+    /// Returns the CloudEvents `id` that a partner sees: the stored id plus the end of the delivery id, or the stored id alone
+    /// if `uniqueid` is not set.
     pub fn delivered_id(&self) -> EventId {
         match &self.deliveryid {
             Some(delivery) if self.uniqueid => delivered_id(self.id.as_str(), delivery),

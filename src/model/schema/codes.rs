@@ -33,7 +33,7 @@ impl<'i> Keyword<'i> for CodeList {
         Err(ValidationError::custom(format!("a code of the list `{}`", self.list)))
     }
 
-    /// Accepts non-strings, which the `type` keyword checks.
+    /// Returns whether a string is a code of this list. Values of other types pass, because the `type` keyword checks them.
     fn is_valid(&self, instance: &'i Value) -> bool {
         match instance {
             Value::String(code) => self.codes.has(&self.list, code).unwrap_or(false),

@@ -85,7 +85,8 @@ impl DatasetSchema {
         if self.validator.is_valid(record) { Vec::new() } else { explain(self.validator.iter_errors(record), &self.names) }
     }
 
-    /// Like [`Self::validate`], and also requires a person key for every named person, as in delivered records.
+    /// Validates a record like [`Self::validate`]. Also requires each person that it names to have a person key (the person's
+    /// id in the master person index), as in delivered records.
     pub fn validate_delivered(&self, record: &Value) -> Vec<Fault> {
         let mut faults = self.validate(record);
         for slot in &self.persons {

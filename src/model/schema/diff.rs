@@ -78,7 +78,7 @@ const COMBINATIONS: [&str; 16] = [
     "unevaluatedItems",
 ];
 
-/// Every difference between two schemas of one dataset.
+/// Returns every difference between two schemas of one dataset, each marked as compatible or breaking.
 pub fn diff(old: &Value, new: &Value) -> Vec<Change> {
     let mut changes = Vec::new();
     schema(old, new, "", &mut changes);
@@ -135,8 +135,8 @@ fn schema(old: &Value, new: &Value, pointer: &str, changes: &mut Vec<Change>) {
     schema(old, new, &format!("{pointer}/*"), changes);
 }
 
-/// Returns whether the new pattern is the old one followed by `|` and more alternatives, the only case that clearly accepts
-/// all old values. The money pattern must not change, because it identifies money fields.
+/// Returns whether the new schema's `pattern` is the old pattern followed by `|` and more alternatives, the only case that
+/// clearly accepts all old values. The money pattern must not change, because it identifies money fields.
 fn has_more_choices(old: &Map<String, Value>, new: &Map<String, Value>) -> bool {
     let [Some(old), Some(new)] = [old, new].map(|schema| schema.get("pattern").and_then(Value::as_str)) else { return false };
     new.strip_prefix(old).is_some_and(|more| more.starts_with('|')) && !is_money(old) && !is_money(new)
@@ -180,7 +180,8 @@ fn types(old: &Map<String, Value>, new: &Map<String, Value>, record_change: &mut
     record_change(if wider { ChangeKind::TypeWidened } else { ChangeKind::TypeChanged });
 }
 
-/// Compares the allowed values of `enum` and `const`. Without either, all values are allowed.
+/// Compares the `enum` or `const` values of two schemas, and calls `record_change` if they were widened or narrowed. Without
+/// either keyword, all values are allowed.
 fn values(old: &Map<String, Value>, new: &Map<String, Value>, record_change: &mut impl FnMut(ChangeKind)) {
     let allowed = |schema: &Map<String, Value>| -> Option<BTreeSet<String>> {
         match (schema.get("enum"), schema.get("const")) {

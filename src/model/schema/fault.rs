@@ -40,7 +40,7 @@ pub const MORE_ERRORS: Code = Code::new(4112);
 /// The maximum number of errors listed per record. A one-megabyte record could have a hundred thousand.
 const MAX_ERRORS: usize = 100;
 
-/// The code that a violation of `keyword` is reported under.
+/// Returns the hub's error code for a violation of the JSON Schema keyword `keyword`.
 pub fn code_of_keyword(keyword: &str) -> Code {
     match keyword {
         "type" => WRONG_TYPE,
@@ -72,8 +72,8 @@ impl SchemaNames {
         Self { known, chinese: chinese.map(|field| (field.pointer.clone(), field.name_zh.clone())).collect() }
     }
 
-    /// Replaces with `*` every pointer segment that may be record data. More than six digits are not an index, and could be a
-    /// personal number.
+    /// Replaces with `*` every JSON pointer segment that is neither a property name of the schema nor an array index, because
+    /// it may be record data. More than six digits are not an index, and could be a personal number.
     fn redact_pointer(&self, pointer: &str) -> String {
         let is_index = |segment: &str| segment.len() <= 6 && segment.bytes().all(|byte| byte.is_ascii_digit());
         let mut shown = String::new();
@@ -84,7 +84,8 @@ impl SchemaNames {
         shown
     }
 
-    /// Returns how an error message refers to the value at a redacted pointer.
+    /// Returns the words by which an error message names the value at the redacted JSON pointer `shown`: the field's name with
+    /// its Chinese name, an item of a field, or "the record".
     fn subject(&self, shown: &str) -> String {
         let Some(name) = shown.rsplit('/').find(|segment| self.known.contains(*segment)) else { return "the record".to_owned() };
         let generic =
@@ -98,7 +99,8 @@ impl SchemaNames {
         }
     }
 
-    /// Describes unexpected properties. Names those that the schema defines elsewhere, and only counts the others.
+    /// Describes a record's unexpected properties for an error message. Names the properties that the schema defines elsewhere,
+    /// and only counts the others, whose names may be personal data.
     fn unexpected(&self, names: &[String]) -> String {
         let known: Vec<String> = names.iter().filter(|name| self.known.contains(*name)).map(|name| format!("`{name}`")).collect();
         match (known.is_empty(), names.len() - known.len()) {
@@ -110,7 +112,8 @@ impl SchemaNames {
     }
 }
 
-/// Converts a record's validation errors, listing at most a hundred.
+/// Converts a record's JSON Schema validation errors into errors that never quote the record. Lists about a hundred at most,
+/// followed by a count of the rest.
 pub(super) fn explain<'a>(errors: impl Iterator<Item = ValidationError<'a>>, names: &SchemaNames) -> Vec<Fault> {
     let mut faults = Vec::new();
     let mut more = 0_usize;
@@ -151,8 +154,8 @@ fn add_faults(error: &ValidationError<'_>, names: &SchemaNames, faults: &mut Vec
     }
 }
 
-/// For alternatives such as "null or an object", returns the errors of the intended branch: the only one that does not fail
-/// on the value's type.
+/// For a failed `anyOf` or `oneOf` such as "null or an object", returns the errors of the only branch that does not fail on the
+/// value's type. Returns `None` unless there is exactly one such branch.
 fn intended_branch<'e>(error: &'e ValidationError<'_>) -> Option<&'e Vec<ValidationError<'static>>> {
     let (Kind::AnyOf { context } | Kind::OneOfNotValid { context }) = error.kind() else { return None };
     let path = error.instance_path().as_str();

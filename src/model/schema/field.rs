@@ -47,7 +47,7 @@ pub struct Field {
 }
 
 impl Field {
-    /// Last segment of the pointer.
+    /// Returns the field's own name: the last segment of its JSON pointer that is not `*`.
     pub fn name(&self) -> &str {
         self.pointer.rsplit('/').find(|segment| *segment != "*").unwrap_or_default()
     }
@@ -79,7 +79,7 @@ impl Kind {
     }
 }
 
-/// Whether a pattern ends with two decimals.
+/// Returns whether a schema's regular expression ends with two decimal places, which marks a money field.
 pub(super) fn is_money(pattern: &str) -> bool {
     pattern.ends_with(r"\.\d{2}$") || pattern.ends_with(r"\.[0-9]{2}$")
 }

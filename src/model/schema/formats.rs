@@ -49,7 +49,7 @@ fn is_province(digits: &[u8]) -> bool {
     matches!(number, 11..=15 | 21..=23 | 31..=37 | 41..=46 | 50..=54 | 61..=65 | 71 | 81 | 82)
 }
 
-/// Returns whether two digits can start an ID number: a province, or 83 for the residence permits of Taiwan residents.
+/// Returns whether two digits can start a resident ID number: a province, or 83 for the residence permits of Taiwan residents.
 fn is_issuer(digits: &[u8]) -> bool {
     digits == b"83" || is_province(digits)
 }
@@ -58,7 +58,8 @@ fn all_digits(bytes: &[u8]) -> bool {
     bytes.iter().all(u8::is_ascii_digit)
 }
 
-/// Resident identity number of GB 11643-1999: division, birth date, sequence, check digit by ISO 7064 MOD 11-2.
+/// Returns whether the text is a valid resident ID number (GB 11643-1999): division, birth date, serial number, and check digit
+/// by ISO 7064 MOD 11-2.
 pub fn resident_id(text: &str) -> bool {
     const WEIGHTS: [u32; 17] = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2];
     let bytes = text.as_bytes();
@@ -79,7 +80,8 @@ fn is_real_date(digits: &[u8]) -> bool {
     year >= 1850 && month.is_some_and(|month| Date::from_calendar_date(i32::from(year), month, day).is_ok())
 }
 
-/// Unified social credit code of GB 32100-2015: 31 characters (no I O S V Z), weights 3^(i-1) mod 31.
+/// Returns whether the text is a valid unified social credit code (GB 32100-2015). Its alphabet has 31 characters (no I O S V
+/// Z), and its check weights are 3^(i-1) mod 31.
 pub fn uscc(text: &str) -> bool {
     const ALPHABET: &[u8; 31] = b"0123456789ABCDEFGHJKLMNPQRTUWXY";
     const WEIGHTS: [usize; 17] = [1, 3, 9, 27, 19, 26, 16, 17, 20, 29, 25, 13, 8, 24, 10, 30, 28];
@@ -101,7 +103,8 @@ pub fn division(text: &str) -> bool {
     bytes.len() == 12 && all_digits(bytes) && is_province(&bytes[..2])
 }
 
-/// Bank branch number of the national payment system: 12 digits, the last by ISO 7064 MOD 11,10.
+/// Returns whether the text is a valid bank branch number of the national payment system (CNAPS): 12 digits, the last a check
+/// digit by ISO 7064 MOD 11,10.
 pub fn cnaps(text: &str) -> bool {
     let bytes = text.as_bytes();
     if bytes.len() != 12 || !all_digits(bytes) {
@@ -115,7 +118,8 @@ pub fn cnaps(text: &str) -> bool {
     u32::from(bytes[11] - b'0') == (11 - product) % 10
 }
 
-/// Payment card number of ISO/IEC 7812-1, annex B (Luhn), in the lengths that Chinese banks issue.
+/// Returns whether the text is a payment card number with a valid Luhn check digit (ISO/IEC 7812-1, annex B) and 16 to 19
+/// digits, as Chinese banks issue them.
 pub fn bank_card(text: &str) -> bool {
     let bytes = text.as_bytes();
     if !(16..=19).contains(&bytes.len()) || !all_digits(bytes) {
@@ -133,13 +137,14 @@ pub fn bank_card(text: &str) -> bool {
     sum.is_multiple_of(10)
 }
 
-/// Mobile number of the mainland: 11 digits, 13x to 19x.
+/// Returns whether the text is a mainland mobile number: 11 digits, starting with 13 to 19.
 pub fn cn_mobile(text: &str) -> bool {
     let bytes = text.as_bytes();
     bytes.len() == 11 && all_digits(bytes) && bytes[0] == b'1' && bytes[1] >= b'3'
 }
 
-/// Yuan as canonical records carry it: up to ten digits and two decimals.
+/// Returns whether the text is an amount in yuan as canonical records carry it: an optional minus sign, up to ten digits and
+/// two decimals.
 pub fn money(text: &str) -> bool {
     let Some((yuan, fen)) = text.strip_prefix('-').unwrap_or(text).split_once('.') else { return false };
     (1..=10).contains(&yuan.len()) && all_digits(yuan.as_bytes()) && fen.len() == 2 && all_digits(fen.as_bytes())

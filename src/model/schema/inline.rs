@@ -64,7 +64,8 @@ pub(super) struct SchemaFolder {
 }
 
 impl SchemaFolder {
-    /// Reads everything; files that fail are reported and left out.
+    /// Reads all JSON schema files under `dir`, except examples. A file that cannot be read or parsed is reported in `faults`
+    /// and left out.
     pub(super) fn read(dir: &Path, faults: &mut Vec<Fault>) -> Self {
         let mut folder = Self { files: BTreeMap::new() };
         folder.read_dir(dir, "", 0, faults);

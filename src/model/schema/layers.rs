@@ -32,14 +32,15 @@ impl<'a> Layers<'a> {
         Self(layers)
     }
 
-    /// Returns every value of a keyword across the layers. Only the first can be `Direct`.
+    /// Returns a keyword's value from each subschema that has it, with how certainly that subschema applies. Only the first can
+    /// be `Direct`.
     pub(super) fn all(&self, keyword: &str) -> Vec<(Applicability, &'a Value)> {
         let found = self.0.iter().filter_map(|&(applicability, layer)| Some((applicability, layer.get(keyword)?)));
         found.enumerate().map(|(n, (applicability, value))| (nth(n, applicability), value)).collect()
     }
 
-    /// Returns the first value of a keyword, as a string. Conditional branches count only if the value is defined nowhere
-    /// else.
+    /// Returns the first value of a keyword in these subschemas, as a string. Conditional subschemas count only if there are no
+    /// unconditional ones.
     pub(super) fn text(&self, keyword: &str) -> Option<&'a str> {
         self.first(keyword)?.as_str()
     }
@@ -49,14 +50,14 @@ impl<'a> Layers<'a> {
         self.all(keyword).first().filter(|(applicability, _)| *applicability <= loosest).map(|(_, value)| *value)
     }
 
-    /// Returns the first non-null type, or else the type implied by `properties` or `items`.
+    /// Returns the first non-null `type` of these subschemas, or else the type implied by `properties` or `items`.
     pub(super) fn type_name(&self) -> Option<&'a str> {
         let implied = [("properties", "object"), ("items", "array"), ("prefixItems", "array")];
         let implied = implied.into_iter().find(|(keyword, _)| !self.all(keyword).is_empty()).map(|(_, name)| name);
         self.first("type").and_then(not_null).or(implied)
     }
 
-    /// Whether any layer names this type.
+    /// Returns whether any of these subschemas lists `name` in its `type`.
     pub(super) fn may_be(&self, name: &str) -> bool {
         let is_named_type = |declared: &Value| declared.as_str() == Some(name);
         self.all("type")
@@ -64,14 +65,16 @@ impl<'a> Layers<'a> {
             .any(|(_, declared)| is_named_type(declared) || declared.as_array().is_some_and(|all| all.iter().any(is_named_type)))
     }
 
-    /// Returns the same layers, with `Direct` downgraded to `Always` unless the value is directly declared with this type.
+    /// Returns the same subschemas, with `Direct` downgraded to `Always` unless the value is directly declared with the type
+    /// `name`.
     pub(super) fn as_type(&self, name: &str) -> Self {
         let is_declared = matches!(self.all("type").first(), Some((Applicability::Direct, said)) if not_null(said) == Some(name));
         let strongest = if is_declared { Applicability::Direct } else { Applicability::Always };
         Self(self.0.iter().map(|&(applicability, layer)| (applicability.max(strongest), layer)).collect())
     }
 
-    /// Returns the property names, once per definition. A subschema that only forbids a property does not define it.
+    /// Returns the property names that these subschemas define, once per definition, each with how certainly it applies. A
+    /// subschema that only forbids a property does not define it.
     pub(super) fn names(&self) -> Vec<(Applicability, &'a str)> {
         let mut names = Vec::new();
         for &(applicability, layer) in &self.0 {
@@ -92,7 +95,8 @@ impl<'a> Layers<'a> {
         lists.filter_map(|(_, list)| list.as_array()).flatten().any(|required| required.as_str() == Some(name))
     }
 
-    /// Returns the layers of one property, from `properties`, `patternProperties` and `additionalProperties`.
+    /// Returns the subschemas that apply to the property `name`, from `properties`, `patternProperties` and
+    /// `additionalProperties`.
     pub(super) fn property(&self, name: &str) -> Self {
         let (mut named, mut unnamed) = (Vec::new(), Vec::new());
         for &(applicability, layer) in &self.0 {
@@ -109,13 +113,13 @@ impl<'a> Layers<'a> {
         Self::of(named.into_iter().chain(unnamed))
     }
 
-    /// Returns the layers of an array's items.
+    /// Returns the subschemas that apply to the items of this array.
     pub(super) fn items(&self) -> Self {
         let some = self.below(&["prefixItems", "contains", "unevaluatedItems"]);
         Self::of(self.all("items").into_iter().chain(some.into_iter().map(|schema| (Applicability::Conditional, schema))))
     }
 
-    /// The schemas under these keywords.
+    /// Returns the schemas nested directly under any of `keywords` in these subschemas.
     pub(super) fn below(&self, keywords: &[&str]) -> Vec<&'a Value> {
         let mut schemas = Vec::new();
         for keyword in keywords {
@@ -124,7 +128,8 @@ impl<'a> Layers<'a> {
         schemas
     }
 
-    /// Returns these schemas and all their subschemas at any depth, except those under `not`.
+    /// Collects the schemas in `pending` and all their subschemas at any depth, except those under `not`. All count as
+    /// conditional.
     pub(super) fn deep(mut pending: Vec<&'a Value>) -> Self {
         let mut layers = Vec::new();
         while let Some(schema) = pending.pop() {
@@ -137,7 +142,8 @@ impl<'a> Layers<'a> {
         Self(layers)
     }
 
-    /// Returns the highest `x-sensitivity` of any layer.
+    /// Returns the highest `x-sensitivity` of these subschemas, from 0 (public) to 3 (sensitive personal data), or `None` if
+    /// none states it.
     pub(super) fn sensitivity(&self) -> Option<u8> {
         // To JSON Schema `3.0` is an integer too.
         self.all("x-sensitivity")

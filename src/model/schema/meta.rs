@@ -12,7 +12,8 @@ pub const BAD_SCHEMA: Code = Code::new(4003);
 pub(super) struct MetaSchema(Validator);
 
 impl MetaSchema {
-    /// Fails only if the program was built with a broken meta-schema, which the tests would have found.
+    /// Compiles the built-in meta-schema that validates schema files. Fails only if the binary was built with a broken
+    /// meta-schema, which the tests would have found.
     pub(super) fn compile() -> Result<Self, Fault> {
         let broken = |cause: String| Fault::new(BAD_SCHEMA, format!("the built-in meta-schema is broken: {cause}"));
         let schema: Value = serde_json::from_str(include_str!("meta.json")).map_err(|error| broken(error.to_string()))?;

@@ -31,7 +31,7 @@ pub struct PersonFields {
     /// The system's own stable id of the person.
     #[serde(rename = "ref")]
     pub reference: Option<String>,
-    /// The field that receives the person key.
+    /// The field that receives the person key (the person's id in the master person index).
     pub key: String,
 }
 
@@ -48,21 +48,24 @@ pub struct PersonAttributes<'a> {
 }
 
 impl PersonAttributes<'_> {
-    /// Returns whether the object has a name, ID number or reference. An optional person, such as an agent, may be absent.
+    /// Returns whether these attributes name a person at all: by name, resident ID number or the source system's reference. An
+    /// optional person, such as an agent, may be absent.
     pub fn is_present(&self) -> bool {
         self.name.is_some() || self.number.is_some() || self.reference.is_some()
     }
 }
 
 impl PersonSlot {
-    /// Parses the slots of one `x-person`, whose syntax the meta-schema has already checked.
+    /// Parses the value of an `x-person` keyword (`stated`) into the person references of the JSON objects at the pointer
+    /// pattern `object`. The meta-schema has already checked its syntax.
     pub(super) fn of(object: &str, stated: &Value) -> Vec<Self> {
         let list = stated.as_array().cloned().unwrap_or_else(|| vec![stated.clone()]);
         let fields = list.into_iter().filter_map(|fields| serde_json::from_value(fields).ok());
         fields.map(|fields| Self { object: object.to_owned(), fields }).collect()
     }
 
-    /// Every object of `record` that this slot covers, with its JSON pointer.
+    /// Returns every JSON object in `record` that holds this kind of person reference, such as each household member, with its
+    /// JSON pointer.
     pub fn each<'a>(&self, record: &'a Value) -> Vec<(String, &'a Map<String, Value>)> {
         let mut found = vec![(String::new(), record)];
         for segment in self.object.split('/').skip(1) {
@@ -71,7 +74,7 @@ impl PersonSlot {
         found.into_iter().filter_map(|(pointer, value)| Some((pointer, value.as_object()?))).collect()
     }
 
-    /// Extracts the person attributes from `object`.
+    /// Extracts a person's name, resident ID number and other attributes from `object`, one JSON object of a record.
     pub fn stated<'a>(&self, object: &'a Map<String, Value>) -> PersonAttributes<'a> {
         let text = |field: &Option<String>| text_of(object, field.as_deref()?);
         let PersonFields { name, number, birth_date, sex, address, phone, reference, .. } = &self.fields;
@@ -86,13 +89,14 @@ impl PersonSlot {
         }
     }
 
-    /// The person key that `object` already carries.
+    /// Returns the person key (the person's id in the master person index) that this JSON object of a record already carries,
+    /// if any.
     pub fn key<'a>(&self, object: &'a Map<String, Value>) -> Option<&'a str> {
         text_of(object, &self.fields.key)
     }
 
-    /// Writes the person key into the object at `pointer`, as returned by [`Self::each`]. Returns false if there is no such
-    /// object.
+    /// Writes a person's id in the master person index into the JSON object of `record` at `pointer`, as returned by
+    /// [`Self::each`]. Returns `false` if there is no such object.
     pub fn set_key(&self, record: &mut Value, pointer: &str, key: &PersonKey) -> bool {
         let Some(object) = record.pointer_mut(pointer).and_then(Value::as_object_mut) else { return false };
         object.insert(self.fields.key.clone(), Value::from(key.as_str()));

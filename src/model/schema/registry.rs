@@ -68,14 +68,14 @@ impl SchemaRegistry {
         found
     }
 
-    /// The versions of a dataset, the highest last.
+    /// Returns the schemas of all versions of a dataset, the highest last.
     pub fn versions(&self, dataset: &Dataset) -> Vec<&DatasetSchema> {
         let mut versions: Vec<&DatasetSchema> = self.iter().filter(|schema| schema.dataset == *dataset).collect();
         versions.sort_by_key(|schema| schema.major);
         versions
     }
 
-    /// Lists the breaking changes between version 1 and this version, step by step.
+    /// Describes the breaking changes from version 1 of a dataset up to `schema`, one version at a time.
     ///
     /// If there are any, adapters must not write this version, because its records would replace those that receivers hold.
     /// Direct publishers on the bus may still use it.
@@ -96,7 +96,8 @@ impl SchemaRegistry {
         breaks
     }
 
-    /// Returns the fields of a version that no later version changes. A record limited to them is valid for that version.
+    /// Returns the fields of `schema` that no later version of its dataset changes. A record limited to these fields is valid
+    /// for `schema`.
     pub fn unchanged<'a>(&self, schema: &'a DatasetSchema) -> Vec<&'a Field> {
         let later = self.versions(&schema.dataset).into_iter().filter(|later| later.major > schema.major);
         let changed: Vec<String> = later
@@ -111,13 +112,14 @@ impl SchemaRegistry {
         schema.fields.iter().filter(is_unchanged).collect()
     }
 
-    /// Returns the version that a new adapter should write: the highest without breaking changes, or else the lowest.
+    /// Returns the schema version of a dataset that a new adapter should write: the highest without breaking changes since
+    /// version 1, or else the lowest.
     pub fn writable(&self, dataset: &Dataset) -> Option<&DatasetSchema> {
         let versions = self.versions(dataset);
         versions.iter().copied().rfind(|schema| self.breaking_changes(schema).is_empty()).or_else(|| versions.first().copied())
     }
 
-    /// One version of a dataset.
+    /// Returns the schema of one major version of a dataset, if it exists.
     pub fn version(&self, dataset: &Dataset, major: u32) -> Option<&DatasetSchema> {
         self.get(&format!("{dataset}/v{major}"))
     }
@@ -127,7 +129,7 @@ impl SchemaRegistry {
         self.schemas.get(dataschema)
     }
 
-    /// Like [`Self::get`], but returns the error with which to reject the event.
+    /// Returns the schema that an event names in `dataschema`, or the error with which to reject the event.
     ///
     /// # Errors
     /// The schema is unknown. The error does not quote the name, because it is untrusted input.
@@ -146,7 +148,7 @@ impl SchemaRegistry {
         self.schemas.values().filter(|schema| schema.dataset == *dataset).max_by_key(|schema| schema.major)
     }
 
-    /// The highest version of every dataset.
+    /// Returns the schema of the highest version of every dataset.
     pub fn newest(&self) -> impl Iterator<Item = &DatasetSchema> {
         self.iter().filter(|schema| self.latest(&schema.dataset).is_some_and(|latest| latest.major == schema.major))
     }

@@ -56,7 +56,8 @@ impl<'a> SchemaWalk<'a> {
         self.report_problem(Applicability::Conditional, Fault::new(IGNORED_DECLARATION, message).at_pointer(pointer).hint(hint));
     }
 
-    /// Collects an object's person references and properties. Returns their highest sensitivity.
+    /// Collects the person references and properties that the schema declares for the JSON object at `pointer`. Returns the
+    /// highest `x-sensitivity` of those properties.
     fn object(&mut self, pointer: &str, layers: &Layers<'_>) -> u8 {
         for (applicability, stated) in layers.all("x-person") {
             for slot in PersonSlot::of(pointer, stated) {
@@ -143,7 +144,8 @@ impl<'a> SchemaWalk<'a> {
         sensitivity
     }
 
-    /// Checks the subschemas that agreements cannot name: map values and nested lists. Returns their highest sensitivity.
+    /// Checks the subschemas that sharing agreements cannot name (map values and nested lists), and warns about fields or
+    /// persons declared in them. Returns their highest `x-sensitivity`, if any.
     fn unnamed(&mut self, pointer: &str, schemas: Vec<&Value>) -> Option<u8> {
         let layers = Layers::deep(schemas);
         self.lists_exist(pointer, &layers);

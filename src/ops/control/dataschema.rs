@@ -13,7 +13,8 @@ use db::{Error, Store};
 use ledger::actor::Actor;
 use model::{agreements::Agreements, event::Attributes};
 
-/// The serializer for events that are about to leave for a partner. The first call stores the partner's current schema URL.
+/// Returns the serializer for events sent to the partner `slug`, which puts the partner's stored schema URL before each
+/// `dataschema`. The first call stores the partner's current URL.
 ///
 /// # Errors
 /// The database failed.
@@ -29,7 +30,8 @@ pub async fn attributes(store: &Store, agreements: &Agreements, slug: &str) -> R
     Ok(Attributes::with_prefix(&prefix.unwrap_or_default()))
 }
 
-/// Replaces the prefix of a partner, and records the change in the audit log. Running processes use it from their next batch on.
+/// Replaces the URL prefix of `dataschema` in a partner's events, and records the change in the audit log. Running processes
+/// use it from their next batch of deliveries on.
 ///
 /// # Errors
 /// The database failed.

@@ -34,7 +34,8 @@ impl Default for ControlView {
 }
 
 impl ControlView {
-    /// Loads the current requests, and returns them with the task that keeps them up to date.
+    /// Loads the current operator requests (pauses, immediate polls and rereads). Returns a live view of them, and the task
+    /// that the caller must run to keep it up to date.
     ///
     /// # Errors
     /// The database failed.
@@ -53,7 +54,7 @@ impl ControlView {
         self.0.borrow().poll_requests.get(system).copied().unwrap_or_default()
     }
 
-    /// Returns whether the system has an open reread.
+    /// Returns whether a request to read this source system's data again is still unfinished.
     pub fn has_open_reread(&self, system: &str) -> bool {
         self.0.borrow().open_rereads.contains(system)
     }
@@ -67,7 +68,8 @@ pub struct ControlPoller {
 }
 
 impl ControlPoller {
-    /// Polls until all receivers are dropped. While the database is unavailable, the last state stays in effect.
+    /// Polls the database for operator requests every second, until all views are dropped. While the database is unavailable,
+    /// the last state stays in effect.
     pub fn run(self) -> BoxFuture<'static, ()> {
         Box::pin(self.poll())
     }
@@ -87,8 +89,8 @@ impl ControlPoller {
     }
 }
 
-/// Pauses a system or partner, and records the user and reason (`by`) in the ledger. Returns false if it was already paused,
-/// keeping the first reason.
+/// Pauses a source system or partner, and logs that in the audit ledger, signed with `key`. `by` is (user, reason). Returns
+/// `false` if it was already paused, keeping the first reason.
 ///
 /// # Errors
 /// The database failed.
@@ -102,7 +104,8 @@ pub async fn pause(
     set_pause_state(store, key, Kind::Paused, subject, name, by.0, by.1).await
 }
 
-/// Resumes a system or partner, and records the user and reason (`by`) in the ledger. Returns false if it was not paused.
+/// Resumes a source system or partner, and logs that in the audit ledger, signed with `key`. `by` is (user, reason). Returns
+/// `false` if it was not paused.
 ///
 /// # Errors
 /// The database failed.

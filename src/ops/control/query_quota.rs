@@ -15,7 +15,8 @@ pub enum QuotaStatus {
     Exceeded,
 }
 
-/// Counts the lookup `id` against a caller's daily `limit` under an agreement. Repeating an id on the same day is free.
+/// Counts the person lookup `id` against the calling partner's daily `limit` under a sharing agreement, and returns whether the
+/// quota allows it. Repeating an id on the same day is free.
 ///
 /// # Errors
 /// The database failed.

@@ -27,7 +27,7 @@ impl PauseTarget {
     }
 }
 
-/// Who stopped something, why and when.
+/// Who paused a source system or partner, why and when.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Pause {
     pub who: String,
@@ -44,7 +44,7 @@ pub struct ControlState {
     pub(crate) open_rereads: BTreeSet<String>,
 }
 
-/// Reads the current operator requests from the database.
+/// Reads the current operator requests from the database: pauses, immediate polls and unfinished rereads.
 ///
 /// # Errors
 /// The database failed.
@@ -115,7 +115,7 @@ pub async fn read_now(store: &Store, system: &str) -> Result<(), Error> {
 /// The prefix of a partner that received events before prefixes were stored, until [`resolve_prefix`] replaces it.
 const UNRESOLVED: &str = "?";
 
-/// The stored prefix of a partner, or `None` if it has received nothing yet.
+/// Returns the stored URL prefix of `dataschema` in a partner's events, or `None` if the partner has received nothing yet.
 ///
 /// # Errors
 /// The database failed.
@@ -124,7 +124,8 @@ pub async fn stored_prefix(store: &Store, partner: &str) -> Result<Option<String
     Ok(rows.first().map(|row| row.text(0)))
 }
 
-/// The partners that received events before the upgrade, and whose prefix has not been stored yet.
+/// Returns the partners that received events before the hub stored `dataschema` prefixes, and whose prefix is still a
+/// placeholder.
 ///
 /// # Errors
 /// The database failed.
@@ -133,7 +134,8 @@ pub async fn unresolved_prefixes(store: &Store) -> Result<Vec<String>, Error> {
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Stores the prefix of a partner from [`unresolved_prefixes`], unless another process has already done so.
+/// Replaces the placeholder `dataschema` prefix of a partner from [`unresolved_prefixes`] with `prefix`, unless another process
+/// has already done so.
 ///
 /// # Errors
 /// The database failed.
@@ -188,18 +190,18 @@ impl QuotaDay<'_> {
     }
 }
 
-/// Records the lookup `id`. Returns false if it was already recorded on that day.
+/// Stores that the person lookup `id` counts towards this day's quota. Returns `false` if it was already counted on that day.
 pub(crate) async fn record_lookup(tx: &mut Tx, quota: QuotaDay<'_>, id: &str) -> Result<bool, Error> {
     Ok(tx.execute(RECORD_LOOKUP, &quota.args(id, clock::millis())).await? > 0)
 }
 
-/// Adds one to the day's number of lookups, and returns the new number.
+/// Adds one to the caller's number of person lookups on this day under this agreement, and returns the new number.
 pub(crate) async fn increment_lookups(tx: &mut Tx, quota: QuotaDay<'_>) -> Result<i64, Error> {
     let args = quota.args(&format!("sum {} {}", quota.caller, quota.agreement), 1);
     Ok(tx.read(ADD, &args).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Deletes the caller's lookups of earlier days under this agreement.
+/// Deletes the caller's counted person lookups under this agreement from days before `quota.day`.
 pub(crate) async fn delete_earlier_lookups(tx: &mut Tx, quota: QuotaDay<'_>) -> Result<(), Error> {
     let sql = "DELETE FROM question WHERE partner = $1 AND agreement = $2 AND day < $3";
     tx.execute(sql, &[quota.caller.into(), quota.agreement.into(), quota.day.into()]).await.map(drop)

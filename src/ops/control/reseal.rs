@@ -20,8 +20,8 @@ const PASSES: u32 = 10;
 /// Tables in which a running hub changes the key of a row with an encrypted value.
 const RENAMED: &[&str] = &["api_answer"];
 
-/// Re-encrypts all values that the previous keys encrypted, and returns their number. `purposes` lists the associated data to
-/// try. `on_progress` is called with each table's count.
+/// Re-encrypts with the current keys all database values that the previous keys encrypted, and returns their number. `purposes`
+/// lists the associated data to try. `on_progress` is called with each table's name and count.
 ///
 /// # Errors
 /// The database failed. Values already re-encrypted stay so.
@@ -53,7 +53,8 @@ pub fn reencrypt_text(keys: &Keys, text: &str, purposes: &[&str]) -> Option<Stri
     Some(parts.join("\"")).filter(|reencrypted| reencrypted != text)
 }
 
-/// Re-encrypts one table. If concurrent updates can move rows past the scan, repeats until a pass finds no old value.
+/// Re-encrypts one table with the current keys, and returns the number of values rewritten. If concurrent updates can move rows
+/// past the scan, repeats until a pass finds no old value, and fails after ten passes.
 async fn reseal_table(store: &Store, table: &Table, keys: &Keys, purposes: &[&str]) -> Result<u64, Error> {
     let rows_move = table.is_keyed_by_ctid() || RENAMED.contains(&table.name.as_str());
     let mut count = 0;
@@ -74,8 +75,8 @@ async fn reseal_table(store: &Store, table: &Table, keys: &Keys, purposes: &[&st
     Err(Error::Conflict(format!("values encrypted with the old key keep being written to `{}`", table.name)))
 }
 
-/// Re-signs the roots, heads and checkpoints that the previous key signed, and returns their number. Invalid signatures are
-/// left for `ledger verify` to report.
+/// Re-signs the audit ledger's roots, chain heads and checkpoints that the previous key signed, and returns their number.
+/// Invalid signatures are left for `ledger verify` to report.
 ///
 /// # Errors
 /// The database failed. Signatures already replaced stay so.

@@ -38,7 +38,8 @@ pub async fn ensure_not_in_use(from: &str) -> Result<(), Error> {
     }
 }
 
-/// Marks the SQLite database as moved. A hub that kept using it would consume source files that the new database never sees.
+/// Writes a marker file that stops hubs from opening the SQLite database at the URL `from` after its move to PostgreSQL. A hub
+/// that kept using it would consume source files that the new database never sees.
 ///
 /// # Errors
 /// The marker cannot be written.
@@ -47,7 +48,8 @@ pub fn mark_moved(from: &str) -> std::io::Result<()> {
     mark(from).map_or(Ok(()), |marker| std::fs::write(marker, text))
 }
 
-/// Copies all tables and returns the number of rows. A run that was killed after its commit is recognised as complete.
+/// Copies all tables from SQLite to an empty PostgreSQL database in one transaction, and returns the number of rows. If an
+/// earlier attempt was killed after its commit, returns that count without copying again.
 ///
 /// # Errors
 /// A hub is running on the old database, the new one is not empty, or a database fails.
@@ -81,8 +83,8 @@ pub async fn to_postgres(from: &Store, to: &Store) -> Result<u64, Error> {
     Ok(moved)
 }
 
-/// Returns the row count if the move has already happened and no hub has run since: the ledger heads and all table sizes are
-/// equal.
+/// Returns the total row count if `old` was already copied to `new` and no hub has run since, as shown by equal audit ledger
+/// heads and table sizes. Otherwise returns `None`.
 async fn moved_before(old: &mut Tx, new: &mut Tx, tables: &[String]) -> Result<Option<u64>, Error> {
     let new_heads = repository::ledger_hashes(new).await?;
     if new_heads.is_empty() || new_heads != repository::ledger_hashes(old).await? {

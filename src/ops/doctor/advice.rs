@@ -4,7 +4,7 @@ use errors::Code;
 
 const PAGES: &str = include_str!("../../../docs/errors.md");
 
-/// Returns the manual's section for a code. Its first line is the title.
+/// Returns the section of `docs/errors.md` for an error code, or an empty string. Its first line is the title.
 fn page(code: Code) -> &'static str {
     let page = PAGES.split_once(&format!("\n### {code} ")).map_or("", |(_, page)| page);
     page.split("\n### ").next().unwrap_or_default()

@@ -58,8 +58,9 @@ async fn inspect(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Findi
     Ok(findings)
 }
 
-/// Computes the periods in force by partner and dataset. Terms apply no earlier than their ledger entry and no later than the
-/// agreement's next entry, whatever validity dates they name.
+/// Computes from the audit ledger's agreement entries when each partner had an agreement that pushes a dataset, keyed by
+/// (partner, dataset). Terms apply no earlier than their ledger entry and no later than the agreement's next entry, whatever
+/// validity dates they name.
 fn spans(rows: &[AgreementEntry]) -> BTreeMap<(String, String), Vec<Span>> {
     let mut all: BTreeMap<(String, String), Vec<Span>> = BTreeMap::new();
     let mut next: BTreeMap<(String, String), i64> = BTreeMap::new();
@@ -78,8 +79,8 @@ fn spans(rows: &[AgreementEntry]) -> BTreeMap<(String, String), Vec<Span>> {
     all
 }
 
-/// Returns the latest gap between periods, with the ID of the agreement that ended it. Returns `None` unless an agreement is
-/// in force now.
+/// Returns the latest gap between the periods in which agreements were in force, as (start, end, ID of the agreement that ended
+/// it). Returns `None` if there is no gap, or no agreement is in force at `now`.
 fn last_gap(mut periods: Vec<Span>, now: i64) -> Option<Span> {
     periods.retain(|span| span.0 <= now);
     periods.sort();

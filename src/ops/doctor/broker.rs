@@ -85,8 +85,8 @@ async fn inspect_nodes(url: &str, prefix: &str, queues: &[Queue], pre: bool) -> 
     findings.into()
 }
 
-/// Reports the queues that reject messages, as recorded in the database by the hub's processes. They cannot be probed,
-/// because a test message would reach the receiver.
+/// Reports the broker queues that reject messages, as the hub's processes noted in the database at the URL `store`. The queues
+/// cannot be probed, because a test message would reach the receiver.
 async fn rejecting_queues(store: Option<&str>) -> Vec<Finding> {
     let Some(url) = store else { return Vec::new() };
     match db::process::rejecting_queues(url, TIMEOUT).await {
@@ -95,7 +95,8 @@ async fn rejecting_queues(store: Option<&str>) -> Vec<Finding> {
     }
 }
 
-/// Builds the findings for a reachable node. With `pre` (before installation), missing queues are fine.
+/// Builds the findings for a reachable broker node, whose URL without secrets is `shown`. With `pre` (before installation),
+/// missing queues are fine.
 fn node_findings(shown: &str, warnings: &BrokerWarnings, pre: bool) -> Vec<Finding> {
     let mut findings = Vec::new();
     if !pre && !warnings.queues.is_empty() {

@@ -29,8 +29,8 @@ pub(super) fn judge(readings: &[ClockOffset]) -> Vec<Finding> {
     readings.iter().map(|reading| assess_offset(reading, confirmed)).collect()
 }
 
-/// Assesses one reading. If another clock agrees with ours (`confirmed`), an external clock that differs is probably wrong
-/// itself and causes only a warning.
+/// Rates this machine's clock offset from one server as OK, a warning or a failure. If another clock agrees with this machine's
+/// (`confirmed`), an external clock that differs is probably wrong itself and causes only a warning.
 fn assess_offset(reading: &ClockOffset, confirmed: bool) -> Finding {
     let seconds = (reading.ahead + reading.ahead.signum() * 500) / 1000;
     let direction = if seconds < 0 { "behind" } else { "ahead of" };

@@ -16,7 +16,8 @@ pub const CONTRACTS_END: Code = Code::new(7231);
 /// Maximum number of institutions named in one finding.
 const MAX_NAMED: usize = 5;
 
-/// Returns the contract check, or `None` if no partner uses settlement. An unreadable key file is reported by another check.
+/// Returns the check for hospital and pharmacy contracts that expire soon, or `None` if no partner uses medical settlement. An
+/// unreadable key file is reported by another check.
 pub(super) fn check(config: &Config, partners: &[Partner]) -> Option<Check> {
     let (path, url) = (config.key_file(), config.store_url());
     let work = async move {

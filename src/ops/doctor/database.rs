@@ -85,7 +85,8 @@ async fn inspect_database(url: &str, connections: u32, pre: bool) -> CheckOutput
     }
 }
 
-/// Checks the SQLite file for damaged pages. A damaged page fails only when it is read, which may be months later.
+/// Checks the SQLite file for damaged pages, and returns `None` if it is intact. A damaged page fails only when it is read,
+/// which may be months later.
 async fn pages(url: &str, shown: &str) -> Option<Finding> {
     match tokio::time::timeout(TIMEOUT, health::passes_integrity_check(url, TIMEOUT)).await {
         Ok(Ok(Some(true))) => None,
@@ -108,8 +109,8 @@ async fn running(url: &str) -> usize {
     }
 }
 
-/// Inspects the database, connecting twice to detect a connection pooler. An unused pooler shows only on the second
-/// connection, which finds the first one's prepared statements.
+/// Returns a health report of the database, connecting twice to detect a connection pooler. An unused pooler shows only on the
+/// second connection, which finds the first connection's prepared statements.
 async fn inspect_twice(url: &str) -> Result<HealthReport, ConnectError> {
     let first = health::inspect(url, TIMEOUT).await?;
     if first.setup.is_none() {

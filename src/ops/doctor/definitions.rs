@@ -189,7 +189,8 @@ fn partners(config: &Config, registry: &SchemaRegistry, loaded: &mut LoadedDefin
     loaded.findings.extend(loaded.partners.iter().flat_map(unanswerable).map(|fault| Finding::warn_from(Agreements, &fault)));
 }
 
-/// Summarizes the agreements. Having none is only a warning, because a hub may be installed before its first partner.
+/// Returns a finding that counts the partners' sharing agreements. Having none is only a warning, because a hub may be
+/// installed before its first partner.
 fn summary(partners: &[Partner], today: Date) -> Finding {
     if partners.iter().all(|partner| partner.agreements.is_empty()) {
         let hint = "check `paths.partners` and what is mounted there. `civilhub init` writes examples";
@@ -231,8 +232,8 @@ fn validity(partner: &Partner, today: Date) -> Vec<Finding> {
     partner.agreements.iter().filter_map(finding_for).collect()
 }
 
-/// Returns whether `next` can succeed `ended`: it has the same dataset and delivery mode, an overlapping division and no
-/// additional filter.
+/// Returns whether the agreement `next` can replace the agreement `ended`: it has the same dataset and delivery mode, an
+/// overlapping division and no additional `where` filter.
 fn follows(next: &Agreement, ended: &Agreement) -> bool {
     let overlaps = |one: &String| ended.divisions.iter().any(|other| one.starts_with(other) || other.starts_with(one));
     let has_no_extra_filter = next.filter.iter().all(|wanted| ended.filter.contains(wanted));

@@ -57,7 +57,7 @@ pub(super) fn checks(config: &Config, pre: bool) -> Vec<Check> {
     checks
 }
 
-/// Returns the lake's local folder, given as a path or a `file://` URL. Returns `None` for remote storage.
+/// Returns the data lake's local folder, given as a path or a `file://` URL. Returns `None` for remote storage.
 pub fn lake_folder(config: &Config) -> Option<PathBuf> {
     let root = config.lake_url();
     if !root.contains("://") {
@@ -91,8 +91,8 @@ fn check_permissions(data: &Path, inbox: &Path, keys: &Path) -> Vec<Finding> {
     open.map(finding).into_iter().collect()
 }
 
-/// Warns if the doctor runs as root, which says nothing about the service user's permissions, or if root owns files in the
-/// lake. These are only warnings, because root's files there need not belong to the hub.
+/// Warns if `civilhub doctor` runs as root, which says nothing about the service user's permissions, or if root owns files in
+/// the data lake's folder. These are only warnings, because root's files there need not belong to the hub.
 fn root_ownership(data: &Path, lake: &Path) -> Vec<Finding> {
     let is_root =
         permissions::root_user_warning(data).map(|fault| Finding { status: Status::Warn, ..Finding::fault(Disk, &fault) });
@@ -110,8 +110,8 @@ pub(super) fn existing(folder: &Path) -> Option<PathBuf> {
     absolute.ancestors().find(|path| path.symlink_metadata().is_ok()).map(Path::to_owned)
 }
 
-/// Tests a folder by writing a probe file, because permissions do not reveal a read-only file system. Returns a finding if it
-/// is not writable.
+/// Returns a failed finding if `folder` is not writable. It writes a probe file into `nearest`, the folder or its nearest
+/// existing ancestor, because permissions do not reveal a read-only file system.
 fn writable(name: &str, folder: &Path, nearest: &Path) -> Option<Finding> {
     let fail = |reason: String| {
         let message = format!("the {name} `{}` cannot be written: {reason}", folder.display());

@@ -46,8 +46,8 @@ pub(super) fn check(config: &Config) -> Check {
     })
 }
 
-/// Warns about old ledger rows and receipts in the database. `ledger` is the configured age at which ledger rows are
-/// archived.
+/// Warns about old audit ledger rows and delivery receipts that stay in the database. `ledger` is the configured age at which
+/// ledger rows are archived. `keeps_receipts` is true if receipts have no retention limit.
 async fn retention_findings(store: &Store, ledger: Option<Duration>, keeps_receipts: bool) -> Result<Vec<Finding>, db::Error> {
     let before = clock::millis() - AGE_MS;
     let of_ledger = match ledger {
@@ -100,8 +100,8 @@ pub(super) fn gaps(config: &Config) -> Check {
     })
 }
 
-/// Loads the reconciliation rows. Returns none if the process with the latest heartbeat crashed, because its last published
-/// records are in queues that have not been counted since.
+/// Loads the daily reconciliation totals of each source system. Returns an empty list if the process with the latest heartbeat
+/// crashed, because its last published records are in queues that have not been counted since.
 async fn reconciliation_rows(store: Store) -> Result<Vec<BalanceRow>, db::Error> {
     let processes = process::list(&store).await.unwrap_or_default();
     let last = processes.iter().min_by_key(|process| process.silent_ms);
@@ -139,8 +139,8 @@ pub async fn has_run(url: &str) -> Result<bool, db::Error> {
     query_database(url, |store| async move { repository::has_run(&store).await }).await
 }
 
-/// Opens the database and runs `query` with a timeout. Returns the default value if the SQLite file does not exist, without
-/// creating it.
+/// Opens the database and runs `query`, failing after ten seconds. Returns the default value if the SQLite file does not exist,
+/// without creating it.
 pub(super) async fn query_database<T: Default, F: Future<Output = Result<T, db::Error>>>(
     url: &str,
     query: impl FnOnce(Store) -> F,
@@ -162,8 +162,8 @@ fn size(bytes: i64) -> String {
     if bytes < (10 << 30) { format!("{} MB", bytes >> 20) } else { format!("{} GB", bytes >> 30) }
 }
 
-/// Builds the warning about old receipts. The size assumes one receipt per record, because the counters do not track
-/// receivers.
+/// Warns about the space that the delivery receipts of `records` old records take, or returns `None` below a million. The size
+/// assumes one receipt per record, because the counters do not track receivers.
 fn advice_on_receipts(records: i64) -> Option<Finding> {
     let size = size(records * RECORD_BYTES);
     let message = format!(

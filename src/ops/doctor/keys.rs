@@ -19,7 +19,8 @@ pub(super) fn check(config: &Config, pre: bool) -> Check {
     Check::local(Keys, "the key file", move || inspect(&path, is_configured, shared, pre))
 }
 
-/// Returns the check that the keys match the database. An unreadable key file is reported by another check.
+/// Returns the check that the key file holds the keys with which the database was written. An unreadable key file is reported
+/// by another check.
 pub(super) fn matches_database(config: &Config) -> Check {
     let (path, url) = (config.key_file(), config.store_url());
     Check::with_database(Keys, "the database's keys", async move {

@@ -35,8 +35,8 @@ pub(super) fn check(config: &Config) -> Check {
     })
 }
 
-/// Tests that the folder supports hard links. A commit enters the table log through a hard link, which fails if another
-/// writer was first. Write permission is covered by another check.
+/// Returns a failed finding if the data lake's folder does not support hard links, which it tests with `link`. A commit enters
+/// the table log through a hard link, which fails if another writer was first. Write permission is covered by another check.
 fn links(folder: &str, link: impl Fn(&Path, &Path) -> io::Result<()>) -> Vec<Finding> {
     let Some(nearest) = folders::existing(Path::new(folder)) else { return Vec::new() };
     let name = |part: &str| -> PathBuf { nearest.join(format!(".civilhub-doctor-{part}-{}", std::process::id())) };

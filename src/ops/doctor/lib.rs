@@ -215,7 +215,8 @@ fn sort_findings(mut findings: Vec<Finding>) -> Vec<Finding> {
     findings
 }
 
-/// Warns if a year's workday calendar is missing. Deadlines computed without the official holiday notice may change later.
+/// Warns if the official holiday calendar of this year, or from November of next year, is missing. Deadlines computed without
+/// it may change later.
 fn workdays(today: time::Date) -> Option<Finding> {
     let year = workday::missing_notice_year(today)?;
     let message = format!("the workday calendar of {year} is missing, so deadlines use the statutory holidays only");

@@ -17,7 +17,8 @@ use runtime::catalog::tables;
 /// Error code: an agreement uses a masking form that the field's type does not support, or that its lake column cannot store.
 pub const UNSUPPORTED_FORM: Code = Code::new(5116);
 
-/// Returns a warning for each field whose masking form would keep the value, or the whole record, from reaching the receiver.
+/// Returns a warning for each field in the partner's agreements whose masking form does not fit its type, so that the value or
+/// the whole record would not be delivered.
 pub fn unsupported_forms(partner: &Partner, registry: &SchemaRegistry) -> Vec<Fault> {
     let mut found = Vec::new();
     for agreement in &partner.agreements {

@@ -14,7 +14,8 @@ use settlement::{
 /// Error code: rules of the medical assistance policy have expired or expire soon.
 pub const POLICY_DUE: Code = Code::new(8298);
 
-/// Returns the policy check, or `None` if no partner uses settlement.
+/// Returns the check that the medical assistance policy is not the example and does not expire soon. Returns `None` if no
+/// partner uses medical settlement.
 pub(super) fn check(config: &Config, partners: &[Partner]) -> Option<Check> {
     let file = config.paths.policies.join("medical-aid.json");
     // An invalid file is reported by another check.
@@ -50,8 +51,8 @@ fn judge(policy: &Policy, today: Date) -> Vec<Finding> {
     due.chain(custom_priority_warning(policy)).collect()
 }
 
-/// Warns if `category_priority` differs from the built-in order. A custom order affects only `settle quote`, while hospitals
-/// still settle by the built-in one.
+/// Warns if the medical assistance policy's `category_priority` differs from the built-in order. A custom order affects only
+/// `civilhub settle quote`, while hospitals still settle by the built-in order.
 fn custom_priority_warning(policy: &Policy) -> Option<Finding> {
     let built_in = Policy::built_in().ok()?.priority;
     if built_in.iter().filter(|category| policy.priority.contains(category)).eq(&policy.priority) {

@@ -38,17 +38,18 @@ async fn inspect(store: Store, slug: String) -> Result<Vec<Finding>, Error> {
     Ok(missing.iter().filter_map(finding).collect())
 }
 
-/// Returns the date from which a backfill would restore the missing rows, or an empty string for all data. Backfills select
-/// by the day a record was read, which may be the day before it was written. Rows that came from an earlier backfill go back
-/// as far as that backfill did.
+/// Returns the date from which a backfill would restore the rows missing from the data lake, or an empty string for all data.
+/// Backfills select by the day a record was read, which may be the day before it was written. Rows that came from an earlier
+/// backfill in `jobs` go back as far as that backfill did.
 fn since(rows: &MissingRows, jobs: &[BackfillJob]) -> String {
     let begin = rows.first - clock::DAY_MS;
     let overlapping = jobs.iter().filter(|job| job.asked_at <= rows.last && job.at >= begin);
     overlapping.map(|job| job.since.clone()).fold(clock::day_of(begin), Ord::min)
 }
 
-/// Returns whether a completed backfill covers the missing rows. `perhaps_older` is ignored, because the lake's log
-/// eventually forgets the batches before every loss, even a repaired one.
+/// Returns whether `job` is a completed backfill that restored the rows missing from the data lake, going back to the date
+/// `since`. `rows.perhaps_older` is ignored, because the lake's log eventually forgets the batches before every loss, even a
+/// repaired one.
 fn repairs_loss(job: &BackfillJob, rows: &MissingRows, since: &str) -> bool {
     job.state == "done" && job.agreement.is_empty() && job.asked_at > rows.last && job.since.as_str() <= since
 }

@@ -98,15 +98,16 @@ async fn inspect(
     Ok(findings)
 }
 
-/// Warns about full loads whose deletions await a decision. Reconciliation still balances meanwhile, and receivers keep
-/// records that the source has deleted.
+/// Warns that a source system has `loads` full loads whose deletions await an operator's decision, or returns `None` for zero.
+/// Reconciliation still balances meanwhile, and receivers keep records that the source has deleted.
 fn held_loads_warning(system: &str, loads: u64) -> Option<Finding> {
     let message = format!("source `{system}` has full loads whose deletions wait for a decision: {loads}");
     let hint = "`civilhub adapter load list --state held` lists them. Ask the system's owner, then `release` or `drop` each load";
     (loads > 0).then(|| Finding::warn(Sources, LOAD_HELD, message, hint))
 }
 
-/// Warns that a reread skipped unreadable files. The file names are omitted, because they may be citizens' names.
+/// Warns that a reread of the source system `name` skipped unreadable files of the file pattern `object`. The file names are
+/// omitted, because they may be citizens' names.
 fn skipped_files_warning(name: &str, object: &str) -> Finding {
     let message = format!("a reread of source `{name}`, object `{object}`, skipped files that it could not read");
     let hint = format!(

@@ -47,7 +47,8 @@ async fn inspect(store: Store, adapters: Vec<Arc<AdapterSpec>>, is_former: impl 
     Ok(findings)
 }
 
-/// Returns the names under which an adapter currently stores its full load keys.
+/// Returns the names of the key sets in which an adapter's full loads currently store their record keys, to detect deleted
+/// records.
 fn keys_of(spec: &AdapterSpec) -> Vec<String> {
     let loads =
         spec.objects.iter().filter_map(|object| LoadConfig::take(&object.name, &mut object.options.clone()).ok().flatten());
@@ -59,8 +60,8 @@ fn fetches(partner: &Partner) -> bool {
     matches!(partner.transport, Transport::Mailbox(_)) || (partner.answers.is_some() && partner.query.is_none())
 }
 
-/// Warns about key sets that look renamed: their last load came before the first load of a current name. An object that was
-/// only removed has no such successor.
+/// Warns about a system's stored sets of record keys that look renamed: their last full load came before the first load under
+/// one of the current `names`. The key set of a table or file pattern that was only removed has no such successor.
 async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Finding>, Error> {
     let rows = sources::repository::loads::key_set_uses(store, system).await?;
     let has_successor = |last: i64| names.iter().any(|name| !rows.iter().any(|row| row.name == *name && row.first_at <= last));

@@ -67,7 +67,8 @@ impl ProbeError {
     }
 }
 
-/// Probes the first of `addresses` that accepts a connection.
+/// Connects to the first of `addresses` that accepts, and reads the server's TLS certificate and clock offset where its
+/// protocol has them.
 pub(super) async fn probe_server(target: &ProbeTarget, addresses: &[SocketAddr]) -> Result<ProbeResult, ProbeError> {
     let mut stream = None;
     for address in addresses {
@@ -108,7 +109,8 @@ pub(super) async fn resolve(target: &ProbeTarget) -> Result<Vec<SocketAddr>, Pro
     }
 }
 
-/// Sends `HEAD /` and computes the clock offset from the `Date` header, which is accurate to one second.
+/// Sends `HEAD /` and computes this machine's clock offset from the response's `Date` header, which is accurate to one second.
+/// Returns `None` on a timeout or without a valid header.
 async fn read_clock_offset(stream: &mut (impl AsyncRead + AsyncWrite + Unpin), host: &str) -> Option<ClockOffset> {
     let request = format!("HEAD / HTTP/1.1\r\nHost: {host}\r\nUser-Agent: civilhub-doctor\r\nConnection: close\r\n\r\n");
     timeout(TIMEOUT, stream.write_all(request.as_bytes())).await.ok()?.ok()?;

@@ -10,8 +10,8 @@ use errors::Code;
 /// Error code: secrets and records pass through a proxy.
 pub const PROXIED: Code = Code::new(8266);
 
-/// Warns if requests to `address` go through a proxy. Proxy variables are often set machine-wide for internet access, by
-/// someone other than the operator.
+/// Warns if requests to the URL `address` go through an HTTP proxy. `target` names the server in the message. Proxy variables
+/// are often set machine-wide for internet access, by someone other than the operator.
 pub(super) fn proxy_warning(category: Category, target: &str, address: &str) -> Option<Finding> {
     judge(&Matcher::from_env(), category, target, address)
 }

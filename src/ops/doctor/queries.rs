@@ -14,7 +14,8 @@ pub const UNANSWERABLE: Code = Code::new(5117);
 /// The fields that a query has when it is matched against an agreement. The dataset's other fields are filled in later.
 const FIELDS: [&str; 6] = ["query_no", "provider", "subject.name", "subject.id_type", "subject.id_number", "as_of"];
 
-/// Returns a warning for each field or condition in a provider's agreements that makes its queries useless.
+/// Returns a warning for each field or condition in a partner's `asset-query` agreements that keeps verification queries from
+/// being sent to it or answered.
 pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
     let Some(answers) = &partner.answers else { return non_provider_warnings(partner) };
     // API calls and file lines carry only the record. A delivery also carries the event's attributes.
@@ -33,8 +34,9 @@ pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
     found
 }
 
-/// For a partner that is not a provider, warns about agreements that filter on a provider code. Its own slug is allowed,
-/// because the shipped files of government offices use it, and they are not queried until they get a `[provider]` table.
+/// For a partner that answers no verification queries, warns about `asset-query` agreements that filter on a provider code. Its
+/// own slug is allowed, because the shipped files of government offices use it, and they are not queried until they get a
+/// `[provider]` table.
 fn non_provider_warnings(partner: &Partner) -> Vec<Fault> {
     let names_provider = |agreement: &&Agreement| {
         agreement.dataset == "asset-query"
@@ -53,8 +55,9 @@ fn non_provider_warnings(partner: &Partner) -> Vec<Fault> {
     partner.agreements.iter().filter(names_provider).map(fault).collect()
 }
 
-/// Returns the required fields that the provider cannot read, each with a description of the problem. An answer must repeat
-/// the name and ID number.
+/// Returns the fields of a verification query that the provider needs but cannot read under this agreement, each with a
+/// description of the problem. An answer must repeat the name and ID number. `is_bare` means that queries go by API call or
+/// file, without the event's attributes.
 fn unreadable_fields(agreement: &Agreement, is_bare: bool) -> Vec<(&str, String)> {
     let mut found = Vec::new();
     for field in FIELDS {
@@ -79,7 +82,8 @@ fn unreadable_fields(agreement: &Agreement, is_bare: bool) -> Vec<(&str, String)
     found
 }
 
-/// Returns the agreement conditions that no query to the provider `code` can meet, each with a description of the problem.
+/// Returns the fields of the agreement's `where` and `own` conditions that no verification query to the provider `code` can
+/// meet, each with a description of the problem. `own_codes` is the partner's `codes` setting.
 fn unmet<'a>(agreement: &'a Agreement, code: &str, own_codes: &[String]) -> Vec<(&'a str, String)> {
     let filter = agreement.filter.iter().map(|(field, wanted)| ("where", field.as_str(), wanted.as_str() == Some(code)));
     let own = agreement.own.iter().map(|field| ("own", field.as_str(), own_codes.iter().any(|own| own == code)));

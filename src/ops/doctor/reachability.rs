@@ -60,7 +60,8 @@ fn webhook(partner: &Partner) -> Option<Check> {
     }))
 }
 
-/// Returns the check of the URL at which a provider receives queries, unless it uses a folder.
+/// Returns the check of the URL at which a partner receives verification queries. Returns `None` if it has no such URL, answers
+/// no queries or receives them in a folder.
 fn gateway(partner: &Partner) -> Option<Check> {
     let endpoint = partner.query.clone().filter(|endpoint| partner.answers.is_some() && !exchange::is_folder(endpoint))?;
     let target = PartnerUrl {

@@ -2,7 +2,8 @@
 
 use db::{Error, Store};
 
-/// Returns the systems that an adapter has ever read. Partners and internal services are systems too, but have no such rows.
+/// Returns the source systems that an adapter has ever read. Partners and internal services also count as systems elsewhere,
+/// but are not included.
 pub(crate) async fn systems_ever_read(store: &Store) -> Result<Vec<String>, Error> {
     let sql = "SELECT system FROM source_columns UNION SELECT system FROM position UNION SELECT system FROM full_load";
     let rows = store.read(sql, &[]).await?;
@@ -16,8 +17,9 @@ pub(crate) struct Backlog {
     pub oldest_ms: i64,
 }
 
-/// Returns a partner's backlog if it has old messages and no receipts within `period_ms`. Ages are relative to the last queue
-/// sample, so a stopped hub does not make receivers look stalled. A long queue that is moving has receipts.
+/// Returns a partner's queue backlog if its oldest message has waited `period_ms` and the partner has accepted no delivery in
+/// that time. Ages are relative to the last queue sample, so a stopped hub does not make partners look stalled. A long queue
+/// that is moving gives `None`.
 pub(crate) async fn stalled_backlog(store: &Store, partner: &str, period_ms: i64) -> Result<Option<Backlog>, Error> {
     let sql = "SELECT messages, at - oldest_at FROM queue_depth q WHERE queue = $1 AND messages > 0 AND oldest_at > 0 \
                AND at - oldest_at >= $3 AND NOT EXISTS (SELECT 1 FROM receipt r WHERE r.subscription = $2 AND r.at > q.at - $3)";

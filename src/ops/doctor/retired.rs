@@ -24,7 +24,8 @@ pub(super) fn check(config: &Config, adapters: &[Arc<AdapterSpec>]) -> Check {
     })
 }
 
-/// Builds the findings. `read` maps each connected system to its objects.
+/// Warns about assistance records and pending deletions that belong to sources which are no longer read. `read` maps each
+/// connected source system to its objects (tables, endpoints or file patterns).
 async fn inspect(store: Store, read: BTreeMap<String, Vec<String>>) -> Result<Vec<Finding>, Error> {
     // A process with different settings may still be reading a system.
     let polled = polling::systems_polled_after(&store, clock::millis() - clock::DAY_MS).await?;

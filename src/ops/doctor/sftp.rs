@@ -35,7 +35,8 @@ fn check(description: String, endpoint: &QueryEndpoint) -> Option<Check> {
     }))
 }
 
-/// Logs in as the hub would and lists `folders` under the server's base path. No file is downloaded or uploaded.
+/// Logs in to an SFTP server as the hub would, lists `folders` under its base path, and returns the outcome as a finding. No
+/// file is downloaded or uploaded.
 pub(super) async fn probe_server(category: Category, description: &str, target: &SftpTarget, folders: &[&str]) -> Finding {
     let description = format!("{description} at {}:{}", target.host, target.port);
     match tokio::time::timeout(TIMEOUT, Box::pin(list(target, folders))).await {

@@ -15,8 +15,8 @@ use sources::secrets;
 /// write the same records.
 pub const SHARED: Code = Code::new(8268);
 
-/// Returns a warning for each partner or adapter that shares a resource with an earlier one. Values are never quoted, because
-/// they may be secrets.
+/// Returns a warning for each pair of partners that share a folder, of adapters that remove each other's SFTP files, and of a
+/// partner and an adapter that write the same records. Values are never quoted, because they may be secrets.
 pub fn shared(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partner]) -> Vec<Fault> {
     let mut found = of_partners(partners);
     found.extend(of_adapters(config, adapters));
@@ -24,8 +24,9 @@ pub fn shared(config: &Config, adapters: &[Arc<AdapterSpec>], partners: &[Partne
     found
 }
 
-/// Warns if a partner submits a dataset that an adapter with the same slug also provides, since the slug is used as the
-/// source system. This is intended when a system migrates from files to batches.
+/// Warns if a partner submits a dataset that an adapter with the same slug also provides. They would overwrite each other's
+/// records, since the slug is used as the source system. This is intended when a system migrates from files to submitting
+/// batches through the API.
 fn same_source_warning(partner: &Partner, adapters: &[Arc<AdapterSpec>]) -> Option<Fault> {
     let (slug, adapter) = (&partner.slug, adapters.iter().find(|spec| spec.slug.as_str() == partner.slug)?);
     let mut datasets = adapter.objects.iter().flat_map(|object| &object.datasets);
@@ -52,8 +53,8 @@ fn of_partners(partners: &[Partner]) -> Vec<Fault> {
     found
 }
 
-/// Returns the folders for a partner's queries and deliveries. One partner may use the same folder for both, because the file
-/// names differ.
+/// Returns the URLs of the folders in which a partner receives verification queries and deliveries. One partner may use the
+/// same folder for both, because the file names differ.
 fn folders(partner: &Partner) -> Vec<String> {
     let queries = partner.query.as_ref().filter(|query| partner.answers.is_some() && is_folder(query));
     let deliveries = match &partner.transport {

@@ -145,7 +145,8 @@ async fn database(slug: &str, url: &str) -> Finding {
     }
 }
 
-/// Reads one row of the first table as the hub would, to check that the driver `name` is installed and the table is readable.
+/// Reads one row of the first table of the source system `slug` as the hub would, to check that the database driver `name` is
+/// installed and the table is readable.
 async fn driver(slug: &str, name: &str, sources: &mut sources::Sources) -> Finding {
     let Some((_, first)) = sources.first_mut() else { return unread(slug, name) };
     match tokio::time::timeout(DRIVER_TIMEOUT, first.read(&Position::default(), 1)).await {
@@ -200,7 +201,8 @@ async fn probe_port(target: &ProbeTarget) -> Result<probe::ProbeResult, probe::P
     probe::probe_server(target, &addresses).await
 }
 
-/// Checks that a drop folder is readable. A missing folder is fine, because the hub creates it.
+/// Checks that the folder into which the source system `slug` drops its files is readable. A missing folder is fine, because
+/// the hub creates it.
 fn folder(slug: &str, folder: &Path) -> Finding {
     match std::fs::read_dir(folder) {
         Ok(_) => Finding::ok(Sources, format!("the drop folder of source `{slug}` exists")),

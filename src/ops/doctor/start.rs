@@ -42,13 +42,14 @@ pub fn malformed_addresses(config: &Config) -> Vec<Fault> {
     rules.into_iter().filter(|(is_good, ..)| !*is_good).map(fault).collect()
 }
 
-/// Returns whether a URL has a form that the hub can open as its database. The library itself accepts more, such as other
-/// databases and leading spaces.
+/// Returns whether a URL has a form that the hub can open as its database: SQLite or PostgreSQL. The database library itself
+/// accepts more, such as other databases and leading spaces.
 pub(super) fn is_store(url: &str) -> bool {
     ["sqlite:", "postgres:", "postgresql:"].iter().any(|scheme| url.starts_with(scheme)) && !multi_host::has_bare_password(url)
 }
 
-/// Returns warnings for URLs and paths that do not point where they seem to. A hub can run with them.
+/// Returns warnings for configured URLs and paths that do not point where they seem to, such as `s3:/lake`, which is taken as a
+/// folder name. A hub can run with them.
 pub fn misleading(config: &Config) -> Vec<Fault> {
     // `minio:9000/lake` and `s3:/lake` would be treated as folder names.
     let has_scheme = |address: &str| address.split('/').next().is_some_and(|first| first.contains(':'));
@@ -94,7 +95,8 @@ fn suspicious_paths(config: &Config) -> Vec<Fault> {
     at_home.chain(missing).collect()
 }
 
-/// Returns the errors with which a hub still starts, but without supervision, settlement or OIDC login.
+/// Returns the configuration errors with which a hub still starts, but without its supervision (fraud detection) rules, medical
+/// settlement or OIDC login.
 pub fn degrading_errors(config: &Config) -> Vec<Fault> {
     let mut faults = rule::load(&config.paths.rules).err().unwrap_or_default();
     faults.extend(Policy::load(&config.paths.policies.join("medical-aid.json")).err());

@@ -15,7 +15,7 @@ pub const KEYS_LEAK: Code = Code::new(8229);
 /// The move of a partner to opaque keys stopped before it was complete.
 pub const MOVE_STOPPED: Code = Code::new(8230);
 
-/// The stored subject schemes, without creating or migrating a database.
+/// Reads whether each partner receives source record keys or pseudonyms, by dataset, without creating or migrating a database.
 ///
 /// # Errors
 /// The database cannot be read.

@@ -14,8 +14,8 @@ use model::{
 /// not exist.
 pub const NEVER_MET: Code = Code::new(8288);
 
-/// Returns a warning message for each `where` value whose type or code fits no version of the dataset, and for each unknown
-/// division.
+/// Returns a warning message for each condition in the partner's agreements that no record can meet: a `where` value whose type
+/// or code fits no version of the dataset, or an unknown division.
 pub fn unmet(partner: &Partner, registry: &SchemaRegistry) -> Vec<String> {
     let mut found = Vec::new();
     for agreement in &partner.agreements {
@@ -43,8 +43,8 @@ fn is_division(digits: &str) -> bool {
         || division::all().iter().any(|known| known.code.to_string().starts_with(digits))
 }
 
-/// Returns a "did you mean" suffix, which may be empty, if `wanted` is not a valid code of the field in any schema version.
-/// Otherwise returns `None`.
+/// Returns `None` unless `wanted` is outside the allowed codes of the field `name` in all schema `versions`. In that case
+/// returns a "did you mean" suffix for the warning, which is empty if no code is close.
 fn invalid_code_suffix(versions: &[&DatasetSchema], name: &str, wanted: &Value) -> Option<String> {
     let (wanted, mut all) = (wanted.as_str()?, Vec::<&str>::new());
     for schema in versions {

@@ -18,7 +18,8 @@ pub(super) async fn inspect(store: &Store, partners: &[String]) -> Result<Vec<Fi
     Ok(findings.collect())
 }
 
-/// Warns about open queries to providers that are not in `providers`. Nothing sends them, and their answers are not accepted.
+/// Warns about open verification queries whose provider code is not in `providers`, the codes of the current partner files.
+/// Nothing sends these queries, and their answers are not accepted.
 pub(super) async fn queries(store: &Store, providers: &[String]) -> Result<Vec<Finding>, Error> {
     let rows = verification::repository::queries::open_queries_by_provider(store).await?;
     let findings = rows.iter().filter(|(provider, _)| !providers.contains(provider)).map(|(provider, count)| {

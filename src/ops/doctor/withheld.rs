@@ -8,7 +8,8 @@ use model::{
     schema::SchemaRegistry,
 };
 
-/// Returns a warning for each agreement field that may hold an object in some version of its dataset.
+/// Returns a warning for each field in the partner's agreements that may hold a JSON object in some version of its dataset, and
+/// is then not delivered.
 pub fn withheld(partner: &Partner, registry: &SchemaRegistry) -> Vec<Fault> {
     let hint =
         "list its inner fields. A map has none, so change it in the schema to a list of objects, with the map key as a field";

@@ -34,8 +34,8 @@ pub(super) fn is_rounded(text: &str) -> bool {
     is_notation && exponent.parse::<usize>().is_ok_and(|digits| digits > fraction.len())
 }
 
-/// Counts the suspect keys of a batch that hold the load `full`. `valid_shapes` are the shapes of the batch's other keys. Call it
-/// before the keys of the batch are stored.
+/// Counts the possibly damaged keys of a batch that must hold back the deletions of the full load with the id `full`.
+/// `valid_shapes` are the digit patterns of the batch's other keys. Call it before the keys of the batch are stored.
 pub(super) async fn count_damaged(
     tx: &mut Tx,
     keys: KeySet<'_>,

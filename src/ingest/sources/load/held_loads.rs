@@ -8,19 +8,20 @@ use db::{Error, Store};
 use ledger::actor::Actor;
 use telemetry::log::redact_numbers;
 
-/// Lists all loads or those in one state, newest first.
+/// Lists up to `limit` full loads, newest first, optionally only those in `state`. Personal numbers in file names are redacted.
 pub async fn list(store: &Store, state: Option<&str>, limit: i64) -> Result<Vec<Summary>, Error> {
     let loads = loads::list(store, state, limit).await?;
     Ok(loads.into_iter().map(|load| Summary { file: redact_numbers(&load.file), ..load }).collect())
 }
 
-/// Allows a held load's deletions, which a running hub makes at its next poll. Returns `false` if the load is no longer held.
+/// Lets a held full load delete the records that it lacked, and logs the decision. A running hub deletes them at its next poll.
+/// Returns `false` if the load is no longer held.
 pub async fn release(store: &Store, load: &Summary, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
     decide(store, load, reason, LoadState::Deleting, "load-release", by).await
 }
 
-/// Drops a held load's deletions. The vanished keys stay until a later full load decides. Returns `false` if the load is no
-/// longer held.
+/// Cancels the deletions of a held full load, and logs the decision. The records that it lacked stay until a later full load
+/// decides. Returns `false` if the load is no longer held.
 pub async fn drop_load(store: &Store, load: &Summary, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
     decide(store, load, reason, LoadState::Dropped, "load-drop", by).await
 }

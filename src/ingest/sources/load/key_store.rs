@@ -9,7 +9,8 @@ use db::{Error, Store, Tx};
 use model::{clock, event::System};
 use settings::keys::Keys;
 
-/// Returns the highest sequence that the source itself has given each of these keys, where known.
+/// Returns the highest sequence (record version number) that the source has given each record key in `ids`. Unknown keys, and
+/// keys that this load introduced, are omitted.
 pub async fn sequences(store: &Store, system: &System, load: &Load, ids: &[String]) -> Result<BTreeMap<String, i64>, Error> {
     if ids.is_empty() {
         return Ok(BTreeMap::new());
@@ -19,7 +20,7 @@ pub async fn sequences(store: &Store, system: &System, load: &Load, ids: &[Strin
     loads::key_sequences(store, KeySet { system: system.as_str(), name: &load.keys }, ids, load_id).await
 }
 
-/// Writes the keys of one object's load.
+/// Stores the record keys found in one load of a source object (one table or file pattern of an adapter).
 pub struct KeyStore<'a> {
     pub system: &'a System,
     pub object: &'a str,
@@ -28,7 +29,8 @@ pub struct KeyStore<'a> {
 }
 
 impl KeyStore<'_> {
-    /// Stores a batch's keys, its number of unreadable rows, and whether the load has ended.
+    /// Stores the record keys of one batch of rows. For a full load, also stores its number of unreadable rows (`unread`) and
+    /// whether it has ended.
     pub async fn record_batch(&self, tx: &mut Tx, batch_keys: &BatchKeys, unread: usize) -> Result<(), Error> {
         let late = late_files::late_load_id(tx, self.system.as_str(), self.object, self.load, batch_keys.newest.as_ref()).await?;
         let full = self.load.full.as_deref().filter(|_| late.is_none());
@@ -70,9 +72,9 @@ impl KeyStore<'_> {
         loads::upsert_keys(tx, self.key_set(), &present, &full, first).await
     }
 
-    /// Returns the load that must count these keys as present although it is not reading them now. That is a deletion scan whose
-    /// deletions are pending, since no key is too new for it to delete. It may also be the pending load of a file being reread,
-    /// which had rejected these rows.
+    /// Returns the id of another full load that must count the keys being stored as present, or an empty string. That is an
+    /// unfinished deletion scan, since no key is too new for it to delete, or the pending load of a file being reread, which
+    /// had rejected these rows.
     async fn pending_load_id(&self, tx: &mut Tx) -> Result<String, Error> {
         let original_id = self.load.original_id.as_deref().unwrap_or_default();
         Ok(loads::pending_scan_or(tx, self.key_set(), original_id).await?.unwrap_or_default())

@@ -20,15 +20,17 @@ pub(super) fn day(load: &Load) -> &str {
     load.dated.as_ref().map(|dated| dated.day.as_str()).filter(|day| *day <= today.as_str()).unwrap_or_default()
 }
 
-/// Returns the sequence of a batch's newest record, or `i64::MAX` if that record is dated after the day in the file name.
+/// Returns the sequence (version number) from `newest`, the sequence and time of a batch's newest record. Returns `i64::MAX` if
+/// that record is dated after the day in the file name, and `i64::MIN` if there is no record.
 fn confirmed_sequence(dated: &Dated, newest: Option<&(i64, String)>) -> i64 {
     let Some((sequence, time)) = newest else { return i64::MIN };
     let day: String = time.chars().filter(char::is_ascii_digit).take(dated.day.len()).collect();
     if day > dated.day { i64::MAX } else { *sequence }
 }
 
-/// Returns the id of the file's load if the file is late. It stays late to its end, whatever is decided about the later load
-/// meanwhile. With half of its keys marked, it would delete the other half.
+/// Returns the id of the file's load if the file arrived after a full file of a later day, and stores its progress. The file
+/// then stays late to its end, whatever is decided about the later load: with half of its keys marked as present, it would
+/// delete the other half.
 pub(super) async fn late_load_id<'a>(
     tx: &mut Tx,
     system: &str,

@@ -10,7 +10,8 @@ use crate::repository::loads::{self, KeySet, OtherLoad};
 use db::{Error, Store};
 use model::event::System;
 
-/// Returns the sequences of the deletions made by earlier full files. Empty unless this is the latest full file by name.
+/// Returns the sequences (version numbers) with which earlier full files deleted the records that they lacked. Empty unless
+/// `load` is the latest full file by the day in its name.
 ///
 /// A file that was read before under the same name counts as earlier whatever its day, because it was corrected or its upload
 /// continued.

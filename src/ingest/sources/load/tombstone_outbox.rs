@@ -14,7 +14,7 @@ use settings::keys::Keys;
 /// Deletions per statement.
 const BATCH: i64 = 512;
 
-/// Builds the placeholder row for a load's deletion of the key `id`.
+/// Builds the empty source row that represents the deletion of the record key `id`, which the full load `load` lacked.
 pub fn row(object: &str, load: &str, file: &str, id: &str) -> Row {
     Row {
         object: object.to_owned(),
@@ -26,7 +26,8 @@ pub fn row(object: &str, load: &str, file: &str, id: &str) -> Row {
     }
 }
 
-/// Stores deletions with the ids of their keys, in the transaction that removes those keys.
+/// Encrypts deletion events, each paired with the id of its record key, and adds them to the outbox. Call it in the transaction
+/// that removes those keys.
 pub async fn insert_tombstones(tx: &mut Tx, secrets: &Keys, keys: KeySet<'_>, deletions: &[(&str, &Event)]) -> Result<(), Error> {
     let entries = deletions.iter().map(|(key_id, event)| OutboxEntry {
         occurrence: &event.occurrence,
@@ -38,8 +39,9 @@ pub async fn insert_tombstones(tx: &mut Tx, secrets: &Keys, keys: KeySet<'_>, de
     loads::insert_outbox_entries(tx, keys, &entries).await
 }
 
-/// Removes the deletions that a router has counted, and those whose key has returned, because sending them late would undo that.
-/// A key from a reread older file has not returned. For a replayed deletion, only its dead letter shows that it was counted.
+/// Removes a system's deletion events from the outbox once a router has counted them, or once their record has reappeared,
+/// which a late deletion would undo. A record from a reread older file has not reappeared. For a replayed deletion, only its
+/// dead letter shows that it was counted.
 pub async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
     let mut after = String::new();
     loop {
@@ -50,8 +52,8 @@ pub async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
     }
 }
 
-/// Returns the next stored deletions with their occurrences, in occurrence order. One that cannot be decrypted has no event and
-/// stays in the outbox.
+/// Returns the next page of a system's deletion events in the outbox, each with its occurrence id, in id order after `after`.
+/// An event that cannot be decrypted is `None` and stays in the outbox.
 pub async fn pending_tombstones(
     store: &Store,
     secrets: &Keys,

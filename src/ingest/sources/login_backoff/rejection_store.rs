@@ -49,8 +49,8 @@ pub(super) fn reset_hint() -> String {
     CURRENT_STORE.try_with(hint).unwrap_or_default()
 }
 
-/// Loads the last rejection of an account with its remaining backoff, which is zero if an operator has since requested a poll
-/// of this system.
+/// Loads the last rejected login of the account `name` with its remaining backoff, which is zero if an operator has since
+/// requested a poll of this source system. Returns `None` if none is stored or readable.
 ///
 /// Requests for other systems must not count. A job that makes one before each start would get this account locked.
 pub(super) async fn load_rejection(name: &str) -> Option<Box<LoginRejection>> {
@@ -70,7 +70,8 @@ pub(super) async fn load_rejection(name: &str) -> Option<Box<LoginRejection>> {
     }))
 }
 
-/// Stores a rejection that has just happened.
+/// Stores a login rejection that has just happened to the account `name`. Does nothing outside a polling loop, and only logs a
+/// database error.
 pub(super) async fn save_rejection(name: &str, rejection: &LoginRejection) {
     let Ok(rejections) = CURRENT_STORE.try_with(RejectionStore::clone) else { return };
     let mut fault = rejection.fault.clone();

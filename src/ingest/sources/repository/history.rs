@@ -9,7 +9,7 @@ use model::clock;
 /// The `file_seen` columns from which a [`FileRecord`] is built.
 const COLUMNS: &str = "file, digest, at, records, turns, repeated";
 
-/// One object of a source system.
+/// Identifies a source object: one table, endpoint or file pattern of a source system.
 #[derive(Debug, Clone, Copy)]
 pub struct SourceObject<'a> {
     pub system: &'a str,
@@ -39,19 +39,19 @@ fn file_record(row: &Row) -> FileRecord {
     FileRecord { file: row.text(0), digest: row.text(1), at: row.int(2), records: row.int(3), repeats, repeated: row.text(5) }
 }
 
-/// Returns the name under which a content was last read.
+/// Returns the file name under which the content with this digest was last read, or `None` if it was never read.
 pub(crate) async fn file_name_of(store: &Store, source: SourceObject<'_>, digest: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT file FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3";
     Ok(store.read(sql, &source.args_with(digest)).await?.first().map(|row| row.text(0)))
 }
 
-/// Returns the last read of a content.
+/// Returns the last read of the file content with this digest, or `None` if it was never read.
 pub(crate) async fn find_file(store: &Store, source: SourceObject<'_>, digest: &str) -> Result<Option<FileRecord>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM file_seen WHERE system = $1 AND object = $2 AND digest = $3");
     Ok(store.read(&sql, &source.args_with(digest)).await?.first().map(file_record))
 }
 
-/// Returns an object's latest files, newest first.
+/// Returns the last `limit` files read for a source object (one file pattern of an adapter), newest first.
 pub(crate) async fn recent_files(store: &Store, source: SourceObject<'_>, limit: i64) -> Result<Vec<FileRecord>, Error> {
     // The last condition matches that of the partial index.
     let sql = format!(
@@ -79,7 +79,8 @@ pub(crate) struct FinishedFile<'a> {
     pub repeats: u32,
 }
 
-/// Records files, which must have distinct digests. Each gets a later timestamp than the last file of its name.
+/// Stores that these files were read to their end. Their digests must be distinct. Each gets a later timestamp than the last
+/// file of the same name.
 pub(crate) async fn insert_files(store: &Store, source: SourceObject<'_>, files: &[FinishedFile<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats, turns) \
                    SELECT $2, $3, value ->> 'digest', value ->> 'file', CAST(value ->> 'records' AS BIGINT), \
@@ -94,13 +95,13 @@ pub(crate) async fn insert_files(store: &Store, source: SourceObject<'_>, files:
     store.write(sql, &args).await.map(drop)
 }
 
-/// Counts one more delivery of a content that was not read again.
+/// Increments the duplicate count of the file content with this digest, which arrived again and was skipped.
 pub(crate) async fn count_duplicate_file(store: &Store, source: SourceObject<'_>, digest: &str) -> Result<(), Error> {
     let sql = "UPDATE file_seen SET repeats = repeats + 1 WHERE system = $1 AND object = $2 AND digest = $3";
     store.write(sql, &source.args_with(digest)).await.map(drop)
 }
 
-/// Stores the name under which a content last arrived unchanged.
+/// Stores `file` as the name under which the content with this digest last arrived unchanged.
 pub(crate) async fn set_repeated_name(store: &Store, source: SourceObject<'_>, digest: &str, file: &str) -> Result<(), Error> {
     let sql = "UPDATE file_seen SET repeated = $4 WHERE system = $1 AND object = $2 AND digest = $3";
     store.write(sql, &[source.system.into(), source.object.into(), digest.into(), file.into()]).await.map(drop)
@@ -114,7 +115,8 @@ pub(crate) struct FileRead {
     pub at: i64,
 }
 
-/// Returns all reads of an object's files, oldest first.
+/// Returns the name, digest and read time of every file read for a source object (one file pattern of an adapter), oldest
+/// first.
 pub(crate) async fn file_reads(store: &Store, source: SourceObject<'_>) -> Result<Vec<FileRead>, Error> {
     let sql = "SELECT file, digest, at FROM file_seen WHERE system = $1 AND object = $2 ORDER BY at";
     let rows = store.read(sql, &[source.system.into(), source.object.into()]).await?;
@@ -129,7 +131,7 @@ pub(crate) struct SystemFileRead {
     pub at: i64,
 }
 
-/// Returns the reads of all named files of a system, unordered.
+/// Returns the name and read time of every named file read for a source system, unordered.
 pub(crate) async fn system_file_reads(store: &Store, system: &str) -> Result<Vec<SystemFileRead>, Error> {
     let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
     let rows = store.read(sql, &[system.into()]).await?;
@@ -144,7 +146,7 @@ pub(crate) struct FetchedFile {
     pub modified: u32,
 }
 
-/// Returns the earlier fetches of these names.
+/// Returns the size and modification time of each earlier SFTP download of a file in `names`.
 pub(crate) async fn fetched_files(store: &Store, system: &str, names: &[String]) -> Result<Vec<FetchedFile>, Error> {
     let sql = "SELECT file, size, modified FROM sftp_seen WHERE system = $2 AND file IN (SELECT value ->> 0 FROM {rows})";
     let names: Value = names.iter().map(|name| json!([name])).collect();
@@ -157,7 +159,7 @@ pub(crate) async fn fetched_files(store: &Store, system: &str, names: &[String])
     Ok(rows.iter().map(file).collect())
 }
 
-/// Records a fetched file that stays on its server.
+/// Stores that a file was downloaded from an SFTP server on which it stays, so that later polls recognize it. Idempotent.
 pub(crate) async fn insert_fetched_file(store: &Store, system: &str, file: &FetchedFile, digest: &str) -> Result<(), Error> {
     let sql =
         "INSERT INTO sftp_seen (system, file, size, modified, digest, at) VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT DO NOTHING";
@@ -172,7 +174,7 @@ pub(crate) async fn insert_fetched_file(store: &Store, system: &str, file: &Fetc
     store.write(sql, &args).await.map(drop)
 }
 
-/// Returns the body digest of an accepted push, or `None` if its delivery id is unknown.
+/// Returns the body digest of the accepted HTTP push with the idempotency id `delivery`, or `None` if the id is unknown.
 pub(crate) async fn push_digest(store: &Store, source: SourceObject<'_>, delivery: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT digest FROM push_seen WHERE system = $1 AND object = $2 AND delivery = $3";
     Ok(store.read(sql, &source.args_with(delivery)).await?.first().map(|row| row.text(0)))
@@ -187,7 +189,8 @@ pub(crate) async fn insert_push(store: &Store, source: SourceObject<'_>, deliver
     store.write(sql, &args).await.map(drop)
 }
 
-/// Deletes the delivery ids that an object has accepted since a time, so that the sender can use them again.
+/// Deletes the idempotency ids of the pushes accepted for a source object since `since` (Unix milliseconds), so that the sender
+/// can use them again.
 pub async fn delete_pushes_since(tx: &mut Tx, source: SourceObject<'_>, since: i64) -> Result<(), Error> {
     let sql = "DELETE FROM push_seen WHERE system = $1 AND object = $2 AND at >= $3";
     tx.execute(sql, &[source.system.into(), source.object.into(), since.into()]).await.map(drop)
@@ -200,7 +203,7 @@ pub struct SourceColumns {
     pub columns: Vec<String>,
 }
 
-/// Returns the recorded columns of all sources, by system and object.
+/// Returns the column names that each source object (table, endpoint or file pattern) last sent, ordered by system and object.
 pub async fn source_columns(store: &Store) -> Result<Vec<SourceColumns>, Error> {
     let sql = "SELECT system, object, columns FROM source_columns ORDER BY system, object";
     let columns = |row: &Row| SourceColumns {
@@ -211,7 +214,8 @@ pub async fn source_columns(store: &Store) -> Result<Vec<SourceColumns>, Error> 
     Ok(store.read(sql, &[]).await?.iter().map(columns).collect())
 }
 
-/// Replaces the column names of some of a system's objects. Each entry is an object and its names.
+/// Replaces the stored column names of some source objects (tables, endpoints or file patterns). `objects` pairs each object
+/// name with its column names.
 pub async fn save_columns(tx: &mut Tx, system: &str, objects: Vec<(&str, Vec<String>)>) -> Result<(), Error> {
     let sql = "INSERT INTO source_columns (system, object, columns, at) SELECT $2, value ->> 0, value ->> 1, $3 FROM {rows} WHERE true \
                    ON CONFLICT (system, object) DO UPDATE SET columns = excluded.columns, at = excluded.at";
@@ -219,7 +223,8 @@ pub async fn save_columns(tx: &mut Tx, system: &str, objects: Vec<(&str, Vec<Str
     tx.execute(sql, &[(&rows).into(), system.into(), clock::millis().into()]).await.map(drop)
 }
 
-/// Deletes the unread sheets of one series of workbooks, and those of all series with this prefix from before `expired`.
+/// Deletes the stored list of unread sheets for one series of Excel workbooks. Also deletes the lists of all series whose name
+/// starts with `prefix` that were saved before `expired` (Unix milliseconds).
 pub(crate) async fn delete_unread_sheets(
     store: &Store,
     series: SourceObject<'_>,
@@ -230,7 +235,7 @@ pub(crate) async fn delete_unread_sheets(
     store.write(sql, &[series.system.into(), series.object.into(), prefix.into(), expired.into()]).await.map(drop)
 }
 
-/// Stores the numbers of the unread sheets of one series of workbooks.
+/// Stores the numbers of the sheets that were not read in one series of Excel workbooks, as of `at` (Unix milliseconds).
 pub(crate) async fn save_unread_sheets(store: &Store, series: SourceObject<'_>, sheets: &[usize], at: i64) -> Result<(), Error> {
     let sql = "INSERT INTO source_columns (system, object, columns, at) VALUES ($1, $2, $3, $4) \
                    ON CONFLICT (system, object) DO UPDATE SET columns = excluded.columns, at = excluded.at";
@@ -248,7 +253,8 @@ pub(crate) struct RejectedLogin {
     pub wait_ms: i64,
 }
 
-/// Returns an account's last rejected login, and when an operator last requested a poll of `system` (0 if never).
+/// Returns an account's last rejected login, or `None`. The `i64` is when an operator last requested a poll of `system`, in
+/// Unix milliseconds (0 if never).
 pub(crate) async fn rejected_login(store: &Store, account: &str, system: &str) -> Result<Option<(RejectedLogin, i64)>, Error> {
     let sql = "SELECT fault, earlier, at, wait_ms, COALESCE((SELECT turn_at FROM control WHERE kind = 'adapter' AND name = $2), 0) \
                FROM login_refused WHERE account = $1";
@@ -270,8 +276,8 @@ pub(crate) async fn delete_rejected_login(store: &Store, account: &str) -> Resul
     store.write("DELETE FROM login_refused WHERE account = $1", &[account.into()]).await.map(drop)
 }
 
-/// Deletes about `batch` of the oldest push digests before `before`, and returns their number.
-/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+/// Deletes about `batch` of the oldest push idempotency ids accepted before `before` (Unix milliseconds), and returns their
+/// number. The SQL names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
 pub async fn delete_oldest_pushes(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
     let sql = format!(
         "DELETE FROM push_seen WHERE at BETWEEN 0 AND COALESCE((SELECT at FROM push_seen WHERE at < $1 ORDER BY at LIMIT 1 \

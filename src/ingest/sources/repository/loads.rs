@@ -41,7 +41,7 @@ pub enum LoadState {
 }
 
 impl LoadState {
-    /// Returns the stored name.
+    /// Returns the name of this state as stored in the database.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Reading => "reading",
@@ -54,7 +54,7 @@ impl LoadState {
     }
 }
 
-/// The keys that some objects of a system share.
+/// Identifies a set of known record keys, which several tables or file patterns of a source system may share.
 #[derive(Debug, Clone, Copy)]
 pub struct KeySet<'a> {
     pub system: &'a str,
@@ -70,7 +70,7 @@ pub struct LoadId<'a> {
 }
 
 impl LoadId<'_> {
-    /// Returns the parameters of a statement that starts with the system, the object and the id.
+    /// Returns SQL parameters: the load's system, source object and id, followed by `rest`.
     fn args_with<const N: usize>(self, rest: [Arg; N]) -> Vec<Arg> {
         [self.system, self.object, self.id].into_iter().map(Arg::from).chain(rest).collect()
     }
@@ -88,13 +88,14 @@ pub struct ComparedLoad<'a> {
 }
 
 impl ComparedLoad<'_> {
-    /// Returns the parameters of a statement that starts with the system and the load's keys, id and sequence.
+    /// Returns SQL parameters: the load's system, key set name, id and sequence, followed by `rest`.
     fn args_with<const N: usize>(self, rest: [Arg; N]) -> Vec<Arg> {
         let first: [Arg; 4] = [self.keys.system.into(), self.keys.name.into(), self.id.into(), self.sequence.into()];
         first.into_iter().chain(rest).collect()
     }
 
-    /// Returns the id of the load that must have introduced a vanished key, or an empty string if any key can vanish.
+    /// Returns the SQL parameter that limits which record keys may be deleted: a late file's own load id, for only the keys
+    /// that it introduced, or an empty string for any key.
     fn introduced_by(self) -> Arg {
         Arg::from(if self.is_late { self.id } else { "" })
     }
@@ -125,7 +126,7 @@ pub struct Summary {
     pub note: String,
 }
 
-/// Lists all loads or those in one state, newest first.
+/// Lists up to `limit` full loads, newest first, optionally only those in `state`.
 pub(crate) async fn list(store: &Store, state: Option<&str>, limit: i64) -> Result<Vec<Summary>, Error> {
     let sql = "SELECT system, object, id, file, state, known, vanished, deleted, unread, max_drop, at, note FROM full_load \
                WHERE state = COALESCE($1, state) ORDER BY at DESC, id LIMIT $2";
@@ -150,14 +151,15 @@ fn summary(row: &Row) -> Summary {
     }
 }
 
-/// Counts the held loads of a system.
+/// Counts a source system's full loads whose deletions wait for an operator's approval.
 pub async fn count_held(store: &Store, system: &str) -> Result<u64, Error> {
     let sql = "SELECT CAST(COUNT(*) AS BIGINT) FROM full_load WHERE system = $1 AND state = 'held'";
     let rows = store.read(sql, &[system.into()]).await?;
     Ok(rows.first().and_then(|row| u64::try_from(row.int(0)).ok()).unwrap_or_default())
 }
 
-/// Moves a held load to `state` and returns its number of vanished keys, or `None` if it is not held.
+/// Moves a held full load to `state`, and returns the number of known record keys that it lacked. Returns `None` if the load is
+/// not held.
 pub(crate) async fn resolve_held(tx: &mut Tx, load: LoadId<'_>, state: LoadState, note: &str) -> Result<Option<i64>, Error> {
     let sql = "UPDATE full_load SET state = $4, note = $5, at = $6 WHERE system = $1 AND object = $2 AND id = $3 AND state = 'held' \
                RETURNING vanished";
@@ -167,7 +169,8 @@ pub(crate) async fn resolve_held(tx: &mut Tx, load: LoadId<'_>, state: LoadState
 
 // Reading a load.
 
-/// Returns the stored sequences of these keys, except for keys that the load `load_id` introduced.
+/// Returns the stored sequence (record version number) of each record key in `ids`, except for keys that the load `load_id`
+/// introduced.
 pub(crate) async fn key_sequences(
     store: &Store,
     keys: KeySet<'_>,
@@ -189,8 +192,8 @@ pub(crate) struct PresentKey<'a> {
     pub tombstone: String,
 }
 
-/// Stores keys and marks them as contained in the load `load_id`. An empty id keeps their mark, and a stale version changes
-/// nothing else. New keys count as introduced by `first_load`.
+/// Stores record keys and marks them as contained in the full load `load_id`. An empty `load_id` keeps the existing mark. A
+/// stale version does not replace the stored sequence or tombstone. New keys count as introduced by the load `first_load`.
 pub(crate) async fn upsert_keys(
     tx: &mut Tx,
     keys: KeySet<'_>,
@@ -208,27 +211,31 @@ pub(crate) async fn upsert_keys(
     tx.execute(sql, &[rows, keys.system.into(), keys.name.into(), load_id.into(), first_load.into()]).await.map(drop)
 }
 
-/// Removes the keys that the source has deleted, each given with the sequence of its deletion. A newer key stays.
+/// Removes the record keys that the source has deleted. `deleted` pairs each key id with the sequence (version number) of its
+/// deletion. A key with a newer stored version stays.
 pub(crate) async fn delete_keys(tx: &mut Tx, keys: KeySet<'_>, deleted: &[(&str, i64)]) -> Result<(), Error> {
     let sql = "DELETE FROM load_key WHERE system = $2 AND keys = $3 AND id IN (SELECT k.id FROM {rows} CROSS JOIN load_key k \
              WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0 AND CAST(value ->> 1 AS BIGINT) >= k.sequence)";
     tx.execute(sql, &[Arg::rows(deleted), keys.system.into(), keys.name.into()]).await.map(drop)
 }
 
-/// Marks the keys of these rows as contained in a load.
+/// Marks the stored record keys with these row ids as contained in the full load `load_id`, so that it does not delete their
+/// records.
 pub(crate) async fn mark_rows(tx: &mut Tx, keys: KeySet<'_>, row_ids: &[String], load_id: &str) -> Result<(), Error> {
     let sql = "UPDATE load_key SET load_id = $4 WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[Arg::rows(row_ids), keys.system.into(), keys.name.into(), load_id.into()]).await.map(drop)
 }
 
-/// Returns the id of the latest load whose deletions are pending. Late files do not count.
+/// Returns the id of the key set's latest full load that has been read but has not finished its deletions. Files that arrived
+/// after a full file of a later day do not count.
 pub(crate) async fn latest_pending(tx: &mut Tx, keys: KeySet<'_>) -> Result<Option<String>, Error> {
     let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 AND state IN ('ended', 'held', 'deleting') AND behind = 0 \
                        ORDER BY at DESC LIMIT 1";
     Ok(tx.read(sql, &[keys.system.into(), keys.name.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Returns the id of the latest unfinished deletion scan, or `load_id` if that load's deletions are pending and it is newer.
+/// Returns the id of the key set's latest unfinished deletion scan, or `load_id` if that full load's deletions are pending and
+/// it is newer. Returns `None` if there is neither.
 pub(crate) async fn pending_scan_or(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 \
              AND (state = 'reading' AND sequence = $3 OR state IN ('ended', 'held', 'deleting') AND behind = 0 AND (sequence = $3 OR id = $4)) \
@@ -256,7 +263,7 @@ pub(crate) struct LoadProgress<'a> {
     pub max_drop: i64,
 }
 
-/// Creates a load, or adds a batch to it while it is being read.
+/// Creates a full load, or adds one batch's counts and times to it. Does nothing once the load has left the `reading` state.
 pub(crate) async fn save_progress(tx: &mut Tx, progress: LoadProgress<'_>) -> Result<(), Error> {
     let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, day, refused, oldest) \
              VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, 0, $11, '', $12, $13, $14) \
@@ -282,14 +289,15 @@ pub(crate) async fn save_progress(tx: &mut Tx, progress: LoadProgress<'_>) -> Re
     tx.execute(sql, &args).await.map(drop)
 }
 
-/// Supersedes the loads other than `load_id` whose deletions are pending. An undecided late file stays.
+/// Marks the key set's full loads with pending deletions as superseded, except `load_id`, so that they delete nothing more. The
+/// load of a late file that is not decided yet stays.
 pub(crate) async fn supersede_pending(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<(), Error> {
     let sql = "UPDATE full_load SET state = 'superseded' \
                      WHERE system = $1 AND keys = $2 AND id <> $3 AND (state IN ('held', 'deleting') OR state = 'ended' AND behind = 0)";
     tx.execute(sql, &[keys.system.into(), keys.name.into(), load_id.into()]).await.map(drop)
 }
 
-/// Returns the given row ids that belong to known keys.
+/// Returns the subset of `row_ids` that belong to record keys stored in the key set.
 pub(crate) async fn known_rows(tx: &mut Tx, keys: KeySet<'_>, row_ids: &[&str]) -> Result<BTreeSet<String>, Error> {
     let sql = "SELECT row_id FROM load_key WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows})";
     Ok(tx.read(sql, &[Arg::rows(row_ids), keys.system.into(), keys.name.into()]).await?.iter().map(|row| row.text(0)).collect())
@@ -303,7 +311,8 @@ pub(crate) struct UnmatchedCount {
     pub accepted: i64,
 }
 
-/// Adds to the number of times that each damaged key occurs in a load, and returns the totals.
+/// Adds `counts` (occurrences by row id) to the number of times that each damaged record key occurs in the full load `load_id`,
+/// and returns each key's totals.
 pub(crate) async fn add_unmatched(
     tx: &mut Tx,
     keys: KeySet<'_>,
@@ -332,7 +341,8 @@ pub(crate) struct DatedFile<'a> {
     pub sequence: i64,
 }
 
-/// Creates a late load for the file if a decided load of a later day exists. It gets that load's time, limit and unread rows.
+/// Registers `file` as a late load if a full load of a later day is already held, deleting or done. The late load takes that
+/// load's time, `max_drop` limit and number of unread rows.
 pub(crate) async fn begin_late_load(tx: &mut Tx, file: &DatedFile<'_>) -> Result<(), Error> {
     // A held load deletes these keys itself when it is released, and a load with rejected rows may have contained them.
     // `sequence` stays `NEVER`, so that no statement takes this load for a later file or for a part of one.
@@ -354,20 +364,21 @@ pub(crate) async fn begin_late_load(tx: &mut Tx, file: &DatedFile<'_>) -> Result
     tx.execute(sql, &args).await.map(drop)
 }
 
-/// Returns whether a load exists and is late or superseded.
+/// Returns whether a load exists and either arrived after a full file of a later day or was superseded by another load.
 pub(crate) async fn is_late(tx: &mut Tx, load: LoadId<'_>) -> Result<bool, Error> {
     let sql = "SELECT id FROM full_load WHERE system = $1 AND object = $2 AND id = $3 AND (behind <> 0 OR state = 'superseded')";
     Ok(!tx.read(sql, &load.args_with([])).await?.is_empty())
 }
 
-/// Sets the state of a late load that is being read. Unless the later file is newer than `newest`, it will delete nothing.
+/// Sets the state of a load that is being read and arrived after a full file of a later day. It will delete nothing unless that
+/// file's sequence is above `newest`, the sequence of this batch's newest record.
 pub(crate) async fn save_late_progress(tx: &mut Tx, load: LoadId<'_>, state: LoadState, newest: i64) -> Result<(), Error> {
     let sql = "UPDATE full_load SET state = $4, behind = CASE WHEN behind > $5 THEN behind ELSE $6 END \
                        WHERE system = $1 AND object = $2 AND id = $3 AND state = 'reading'";
     tx.execute(sql, &load.args_with([state.as_str().into(), newest.into(), NEVER.into()])).await.map(drop)
 }
 
-/// Another load of the same keys.
+/// Another full load of the same key set.
 pub(crate) struct OtherLoad {
     pub sequence: i64,
     /// The day in its file name, or empty.
@@ -376,7 +387,8 @@ pub(crate) struct OtherLoad {
     pub file: String,
 }
 
-/// Returns the loads other than `load_id` that have deleted keys, or whose day is not before a non-empty `day`.
+/// Returns the key set's full loads, except `load_id`, that have deleted records or whose file name is dated `day` or later. An
+/// empty `day` selects only the loads that have deleted records.
 pub(crate) async fn deleting_or_later(
     store: &Store,
     keys: KeySet<'_>,
@@ -392,14 +404,14 @@ pub(crate) async fn deleting_or_later(
         .collect())
 }
 
-/// Returns whether any key is not marked as contained in this load.
+/// Returns whether the key set has any record key that is not marked as contained in the full load `load_id`.
 pub(crate) async fn has_key_outside(store: &Store, keys: KeySet<'_>, load_id: &str) -> Result<bool, Error> {
     let sql = "SELECT MAX(id), COUNT(CASE WHEN load_id <> $3 THEN 1 END) \
                    FROM (SELECT id, load_id FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
     any_slice_counts(store, sql, keys, load_id).await
 }
 
-/// Returns whether any key is marked as contained in this load.
+/// Returns whether the key set has any record key that is marked as contained in the full load `load_id`.
 pub async fn has_key_in(store: &Store, keys: KeySet<'_>, load_id: &str) -> Result<bool, Error> {
     let sql = "SELECT MAX(id), COUNT(CASE WHEN load_id = $3 THEN 1 END) \
                FROM (SELECT id, load_id FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
@@ -447,7 +459,8 @@ impl EndedLoad {
     }
 }
 
-/// Returns an object's loads that await a decision or have deletions to make, oldest first.
+/// Returns the full loads of a source object (table or file pattern) that were read to their end and await comparison with the
+/// known keys, or have approved deletions to make. Oldest first.
 pub async fn ended(store: &Store, system: &str, object: &str) -> Result<Vec<EndedLoad>, Error> {
     let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind, day, refused, oldest \
                FROM full_load WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY sequence, id";
@@ -475,7 +488,8 @@ pub struct LoadLimits {
     pub max_drop: i64,
 }
 
-/// Returns the limits of a load of these keys, unless it is still being read or is superseded.
+/// Returns a full load's number of unread rows and its `max_drop` limit. Returns `None` if the load is not in the key set
+/// `keys`, is still being read or is superseded.
 pub async fn limits(store: &Store, load: LoadId<'_>, keys: &str) -> Result<Option<LoadLimits>, Error> {
     let sql = "SELECT unread, max_drop FROM full_load WHERE system = $1 AND object = $2 AND id = $3 AND keys = $4 \
                AND state NOT IN ('reading', 'superseded')";
@@ -483,7 +497,8 @@ pub async fn limits(store: &Store, load: LoadId<'_>, keys: &str) -> Result<Optio
     Ok(rows.first().map(|row| LoadLimits { unread: row.int(0), max_drop: row.int(1) }))
 }
 
-/// Returns the ids of the other parts of a load that have unread rows, with their number. For a late file, rejected rows count too.
+/// Returns the id and number of unread rows of each other part of a full load (a load of the same time or day) that has any. If
+/// `load` is a late file, rejected rows count too.
 pub async fn parts_with_unread_rows(store: &Store, load: ComparedLoad<'_>) -> Result<Vec<(String, i64)>, Error> {
     let sql = format!(
         "SELECT p.id, p.unread + p.refused * $5 FROM full_load p \
@@ -493,7 +508,7 @@ pub async fn parts_with_unread_rows(store: &Store, load: ComparedLoad<'_>) -> Re
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Returns the highest sequence of any key, or 0 if there is no key.
+/// Returns the highest sequence (record version number) in the key set, or 0 if the set is empty.
 pub async fn newest_sequence(store: &Store, keys: KeySet<'_>) -> Result<i64, Error> {
     let sql = "SELECT MAX(id), MAX(sequence) \
                FROM (SELECT id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
@@ -512,7 +527,8 @@ pub struct KeysBeyond {
     pub sample: String,
 }
 
-/// Counts the keys whose sequence is above `horizon`. Returns `None` if there are none.
+/// Counts the record keys whose sequence (version number) is above `horizon`, and samples one encrypted tombstone. Returns
+/// `None` if there are none.
 pub async fn keys_beyond(store: &Store, keys: KeySet<'_>, horizon: i64) -> Result<Option<KeysBeyond>, Error> {
     let sql = "SELECT MAX(id), COUNT(CASE WHEN sequence > $3 THEN 1 END), MIN(CASE WHEN sequence > $3 THEN sealed END) \
                FROM (SELECT id, sequence, sealed FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
@@ -534,7 +550,8 @@ pub struct KeyCounts {
     pub vanished: i64,
 }
 
-/// Compares a load with the known keys. Also returns the number of vanished keys that only a late file contained.
+/// Counts the record keys known before a full load, and how many of them it lacks. The `i64` is the number of those missing
+/// keys that only a late file contained.
 pub async fn count_keys(store: &Store, load: ComparedLoad<'_>) -> Result<(KeyCounts, i64), Error> {
     let vanished = format!(
         "(first_load <> $3 OR first_load = $5) AND load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHER_PARTS}) \
@@ -556,7 +573,8 @@ pub async fn count_keys(store: &Store, load: ComparedLoad<'_>) -> Result<(KeyCou
     Ok((counts, from_late_files))
 }
 
-/// Moves an ended load to `state`, and stores its counts and the time of `ended`.
+/// Moves a full load from `ended` to `state`, and stores `counts` and the sequence and time from the `ended` argument. A late
+/// file keeps its sequence.
 pub async fn save_decision(
     tx: &mut Tx,
     load: LoadId<'_>,
@@ -578,26 +596,29 @@ pub async fn save_decision(
     tx.execute(sql, &args).await.map(drop)
 }
 
-/// Supersedes the loads other than `load_id` that are held or were never read to their end.
+/// Marks the key set's full loads that are held or were never read to their end as superseded, except `load_id`.
 pub async fn supersede_held_or_unfinished(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<(), Error> {
     let sql =
         "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id <> $3 AND state IN ('held', 'reading')";
     tx.execute(sql, &[keys.system.into(), keys.name.into(), load_id.into()]).await.map(drop)
 }
 
-/// Supersedes the undecided loads that other objects have in the deletion scan `load_id`.
+/// Marks the still undecided loads of the deletion scan `load_id` as superseded. A scan has one load for each source object
+/// (table or endpoint) of the key set.
 pub async fn supersede_rest_of_scan(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<(), Error> {
     let sql = "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id = $3 AND state = 'ended'";
     tx.execute(sql, &[keys.system.into(), keys.name.into(), load_id.into()]).await.map(drop)
 }
 
-/// Returns the stored counts of a released load, or `None` if it has begun to delete.
+/// Returns the stored key counts of a full load whose deletions are approved, or `None` if it is in another state or has begun
+/// to delete.
 pub async fn released_counts(store: &Store, load: LoadId<'_>) -> Result<Option<KeyCounts>, Error> {
     let rows = store.read(&format!("SELECT known, vanished FROM full_load WHERE {RELEASED_LOAD}"), &load.args_with([])).await?;
     Ok(rows.first().map(|row| KeyCounts { known: row.int(0), vanished: row.int(1) }))
 }
 
-/// Holds a released load again with new counts, unless it has begun to delete.
+/// Puts a full load whose deletions were approved back on hold for an operator, with new key counts. Does nothing if it has
+/// begun to delete.
 pub async fn hold_again(store: &Store, load: LoadId<'_>, counts: KeyCounts) -> Result<(), Error> {
     let sql = format!("UPDATE full_load SET state = 'held', known = $4, vanished = $5 WHERE {RELEASED_LOAD}");
     store.write(&sql, &load.args_with([counts.known.into(), counts.vanished.into()])).await.map(drop)
@@ -614,8 +635,8 @@ pub struct VanishedKey {
     pub sequence: i64,
 }
 
-/// Returns the next vanished keys after the id `after`, or none at the end. It scans in slices, because millions of remaining
-/// keys may precede them.
+/// Returns up to `limit` known record keys that the full load lacks, in id order after `after`, or an empty list at the end. It
+/// scans in slices, because millions of remaining keys may precede them.
 pub async fn vanished_keys(store: &Store, load: ComparedLoad<'_>, after: &str, limit: i64) -> Result<Vec<VanishedKey>, Error> {
     let slice_end =
         "SELECT MAX(id) FROM (SELECT id FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
@@ -640,7 +661,7 @@ pub async fn vanished_keys(store: &Store, load: ComparedLoad<'_>, after: &str, l
     Ok(Vec::new())
 }
 
-/// Removes these keys if the load still lacks them, and returns how many it removed.
+/// Removes the record keys in `ids` that the full load still lacks, and returns how many it removed.
 pub async fn delete_vanished_keys(tx: &mut Tx, load: ComparedLoad<'_>, ids: &[&str]) -> Result<u64, Error> {
     let sql = "DELETE FROM load_key WHERE system = $2 AND keys = $3 AND load_id <> $4 AND sequence < $5 \
                AND id IN (SELECT value ->> 0 FROM {rows})";
@@ -648,7 +669,7 @@ pub async fn delete_vanished_keys(tx: &mut Tx, load: ComparedLoad<'_>, ids: &[&s
     tx.execute(sql, &[(&rows).into(), load.keys.system.into(), load.keys.name.into(), load.id.into(), load.sequence.into()]).await
 }
 
-/// Adds to a load's number of deletions.
+/// Adds `count` to the number of records that a full load has deleted.
 pub async fn add_deleted(tx: &mut Tx, load: LoadId<'_>, count: u64) -> Result<(), Error> {
     let sql = "UPDATE full_load SET deleted = deleted + $4 WHERE system = $1 AND object = $2 AND id = $3";
     tx.execute(sql, &load.args_with([i64::try_from(count).unwrap_or(i64::MAX).into()])).await.map(drop)
@@ -666,7 +687,7 @@ pub struct DeletionScan {
     pub occurred_at: String,
 }
 
-/// Returns a system's deletion scans in which keys vanished.
+/// Returns a source system's deletion scans (reads of all its keys, to detect deleted records) that found known keys missing.
 pub async fn deletion_scans(store: &Store, system: &str) -> Result<Vec<DeletionScan>, Error> {
     let sql = "SELECT id, occurred_at FROM full_load WHERE system = $1 AND sequence = $2 AND vanished > 0";
     let rows = store.read(sql, &[system.into(), i64::MAX.into()]).await?;
@@ -693,7 +714,8 @@ pub(crate) async fn insert_outbox_entries(tx: &mut Tx, keys: KeySet<'_>, entries
     tx.execute(sql, &[rows.into(), keys.system.into(), keys.name.into()]).await.map(drop)
 }
 
-/// Returns the next occurrences, in order, of deletions that a router has counted or whose key has returned.
+/// Returns up to `limit` occurrence ids, in order after `after`, of deletion events in the outbox that need no resending: a
+/// router has counted them, or their record has reappeared.
 pub(crate) async fn obsolete_outbox_entries(store: &Store, system: &str, after: &str, limit: i64) -> Result<Vec<String>, Error> {
     let sql = "SELECT g.occurrence FROM load_gone g WHERE g.system = $1 AND g.occurrence > $2 \
                 AND (EXISTS (SELECT 1 FROM arrival a WHERE a.occurrence = g.occurrence AND a.state <> 'early') \
@@ -719,14 +741,15 @@ pub(crate) struct StoredDeletion {
     pub event: String,
 }
 
-/// Returns the next deletions in the outbox, in occurrence order.
+/// Returns up to `limit` of a system's encrypted deletion events in the outbox, ordered by occurrence id and starting after
+/// `after`.
 pub(crate) async fn outbox_entries(store: &Store, system: &str, after: &str, limit: i64) -> Result<Vec<StoredDeletion>, Error> {
     let sql = "SELECT occurrence, sealed FROM load_gone WHERE system = $1 AND occurrence > $2 ORDER BY occurrence LIMIT $3";
     let rows = store.read(sql, &[system.into(), after.into(), limit.into()]).await?;
     Ok(rows.iter().map(|row| StoredDeletion { occurrence: row.text(0), event: row.text(1) }).collect())
 }
 
-/// Counts the held full loads of each system.
+/// Returns each source system that has full loads waiting for an operator's approval, with their number.
 pub async fn held_by_system(store: &Store) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT system, COUNT(*) FROM full_load WHERE state = 'held' GROUP BY system";
     let rows = store.read(sql, &[]).await?;
@@ -740,7 +763,8 @@ pub struct KeySetUse {
     pub last_at: i64,
 }
 
-/// Returns the key sets of a system's full loads, ordered by name.
+/// Returns each set of record keys that a system's full loads have used, with the times of the first and last load, ordered by
+/// name.
 pub async fn key_set_uses(store: &Store, system: &str) -> Result<Vec<KeySetUse>, Error> {
     let sql = "SELECT keys, MIN(at), MAX(at) FROM full_load WHERE system = $1 GROUP BY keys ORDER BY keys";
     let rows = store.read(sql, &[system.into()]).await?;
@@ -753,7 +777,7 @@ pub struct SourceObjectName {
     pub object: String,
 }
 
-/// Returns the objects that have a full load with pending deletions.
+/// Returns the source objects (tables or file patterns) that have a full load whose deletions are approved but not finished.
 pub async fn objects_with_pending_deletions(store: &Store) -> Result<Vec<SourceObjectName>, Error> {
     let sql = "SELECT DISTINCT system, object FROM full_load WHERE state = 'deleting' ORDER BY system, object";
     let rows = store.read(sql, &[]).await?;

@@ -6,7 +6,8 @@ use formats::xml::Document;
 /// The content of a SOAP response.
 pub enum SoapResponse {
     Document(Document),
-    /// There is nothing at `payload`, or the list is null. This is either the end of the pages or the given error.
+    /// The response has nothing at the `payload` path, or its list is null. This means either the end of the pages, or else the
+    /// enclosed error.
     Blank(Fault),
     /// A failure reported by the service. `permanent` is true if the request is at fault, so that a retry will not help.
     Fault {

@@ -94,8 +94,8 @@ struct Operation {
     #[serde(default)]
     ends_short: bool,
     overlap: Option<String>,
-    /// The object's key fields. Together with `siblings`, the `rows` paths of all objects of the system, they help to detect
-    /// renamed rows.
+    /// The key fields of this operation's rows. Together with `siblings`, the `rows` paths of all the system's operations, they
+    /// help to detect a renamed row element.
     #[serde(skip)]
     key: Vec<String>,
     #[serde(skip)]
@@ -192,10 +192,11 @@ fn read_options(source: &toml::Table, unresolved: &toml::Table) -> Result<Option
     Ok(given)
 }
 
-/// Returns whether an error may mean a wrong password, for an adapter without `denied`.
+/// Returns whether an error may mean a wrong password, for an adapter that does not list its rejected-login codes in `denied`.
+/// Any SOAP fault or failing return code counts.
 ///
-/// Each service has its own code for that. A needless backoff costs minutes, while a locked account costs days. An earlier
-/// success proves nothing, because the password may have expired.
+/// Each service has its own code for a wrong password. A needless backoff costs minutes, while a locked account costs days. An
+/// earlier success proves nothing, because the password may have expired.
 fn may_be_wrong_password(fault: &Fault) -> bool {
     is_auth_failure(fault) || [SOAP_FAULT, RETURN_CODE].contains(&fault.code)
 }
@@ -213,7 +214,7 @@ fn template(given: &Options, operation: &Operation) -> Result<RequestTemplate, V
     )
 }
 
-/// Parses a saved response with an object's options, and returns the rows that [`Sweep`] would see.
+/// Parses a saved SOAP response with the options of one operation, and returns the rows that polling with [`Sweep`] would see.
 ///
 /// # Errors
 /// The whole response is rejected.

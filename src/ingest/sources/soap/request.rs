@@ -21,12 +21,13 @@ pub struct Parameter {
 }
 
 impl Parameter {
-    /// Returns the value without its secrets, whose braces are not placeholders.
+    /// Returns the parameter's value with its resolved secrets removed, so that braces in a secret are not taken for
+    /// placeholders.
     fn literal_value(&self) -> String {
         self.written.as_ref().map_or_else(|| self.value.clone(), |parts| parts.concat())
     }
 
-    /// Returns the value with `fill` applied to everything except its secrets.
+    /// Returns the parameter's value with `fill` applied to each literal part. Resolved secrets stay unchanged.
     fn filled(&self, fill: impl Fn(&str) -> String) -> String {
         let Some(parts) = &self.written else { return fill(&self.value) };
         let (mut text, mut rest) = (String::new(), self.value.as_str());
@@ -122,7 +123,8 @@ impl RequestTemplate {
         })
     }
 
-    /// Returns the headers and the body of the request for one page.
+    /// Returns the HTTP headers and the SOAP envelope that request one page, with `{page}`, `{size}` and `{since}` replaced by
+    /// the arguments.
     pub fn fill(&self, page: u64, size: u64, since: &str) -> (HeaderMap, String) {
         let mut text = self.prefix.clone();
         let mut open = Vec::new();

@@ -129,13 +129,14 @@ impl ResponseParser {
         }
     }
 
-    /// Returns the document, unless it reports a failure.
+    /// Wraps the document as a successful response, unless its conventional status fields report a failure.
     fn checked(&self, document: Document) -> Result<SoapResponse, Fault> {
         self.check_status(Status::of_fields(&document.header), !document.rows.is_empty())?;
         Ok(SoapResponse::Document(document))
     }
 
-    /// Looks for a conventional failure if the adapter names no `code`. With `code`, [`check_return_code`] decides.
+    /// Fails if the response's conventional status fields report a failure. Does nothing if the adapter sets the `code` option,
+    /// because [`check_return_code`] then decides.
     fn check_status(&self, status: Status, has_rows: bool) -> Result<(), Fault> {
         if self.operation.code.is_some() { Ok(()) } else { self.status.check(status, has_rows) }
     }
@@ -161,8 +162,8 @@ impl ResponseParser {
         Ok(response)
     }
 
-    /// Returns whether a document without its list has a return code from `empty`. A code element that occurs twice may be a
-    /// column of renamed rows, and does not count.
+    /// Returns whether a document that lacks its list of rows has one of the "no data" return codes in the `empty` option. A
+    /// code element that occurs twice in `text` may be a column of renamed rows, and does not count.
     fn has_empty_code(&self, document: &Document, text: &str) -> bool {
         let Some(name) = &self.operation.code else { return false };
         let code = document.header.get(name).and_then(Value::as_str).map(str::trim);
@@ -171,7 +172,8 @@ impl ResponseParser {
             && ends.filter(|end| *end == name.as_str()).count() < 2
     }
 
-    /// Returns the failure for a `busy` or `denied` return code, which count in any response structure.
+    /// Returns a failure if the document's return code is listed in the `busy` or `denied` option, whatever the response's
+    /// structure.
     ///
     /// Other codes count only in a known structure. They may be a column of renamed rows, and a rejection may be mistaken for
     /// the end of the pages.
@@ -181,7 +183,8 @@ impl ResponseParser {
     }
 }
 
-/// Checks the document's return code. On failure, returns whether it is permanent and the error.
+/// Checks the document's return code. Returns `None` if it means success or no data, or if the adapter sets no `code` option.
+/// Otherwise returns the error, with `true` if it is permanent and `false` if the service is only busy.
 pub(super) fn check_return_code(operation: &Operation, document: &Document) -> Option<(bool, Fault)> {
     let name = operation.code.as_ref()?;
     let Some(code) = document.header.get(name).and_then(|code| code.as_str()).map(str::trim).filter(|code| !code.is_empty())
@@ -206,7 +209,8 @@ pub(super) fn check_return_code(operation: &Operation, document: &Document) -> O
     Some((!operation.busy.iter().any(|busy| busy == code), fault.hint(hint)))
 }
 
-/// Returns [`SoapResponse::Blank`] for a response without a payload, unless its sibling elements report a failure.
+/// Returns [`SoapResponse::Blank`] with `fault` for a response that has nothing at the `payload` path. Fails if the elements
+/// beside that path report a failure.
 fn blank(body: &Value, payload: &[String], fault: Fault) -> Result<SoapResponse, Fault> {
     let parent = payload.split_last().and_then(|(_, path)| value_at_path(body, path));
     StatusCheck::default().check(parent.map(Status::of).unwrap_or_default(), false)?;

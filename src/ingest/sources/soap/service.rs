@@ -60,10 +60,10 @@ impl PageFetcher for SoapPages {
 /// A page, or the error for a blank response.
 type PageOrBlank = Result<Page, Fault>;
 
-/// Fetches a page and interprets a blank response.
+/// Fetches page number `page`. If the response is blank, also fetches the next page to see whether the list has ended.
 ///
-/// Two blank pages in a row may be the end, which the sweep decides from the earlier pages. A single blank page or a blank
-/// first page is an error, because rows may follow it.
+/// Two blank pages in a row may be the end, which the paging loop decides from the earlier pages. A single blank page or a
+/// blank `first` page is an error, because rows may follow it.
 async fn page_or_end<F: Future<Output = Result<PageOrBlank, Error>>>(
     page: u64,
     first: u64,
@@ -115,7 +115,8 @@ impl SoapPages {
         }
     }
 
-    /// Returns the permanent error in a response, if it blames the request or the login.
+    /// Returns the SOAP fault in a response body if it blames the request or the login, so that a retry cannot help. Otherwise
+    /// returns `None`.
     fn permanent_fault(&self, content_type: &str, bytes: Option<Vec<u8>>) -> Option<Fault> {
         let bytes = bytes?;
         match multipart::envelope(content_type, &bytes).and_then(|envelope| self.reader.read(&envelope)) {

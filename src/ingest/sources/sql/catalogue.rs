@@ -93,8 +93,8 @@ pub fn tables(dialect: Dialect) -> Option<&'static str> {
     })
 }
 
-/// Returns the query that lists a table's primary key columns. PostgreSQL's `information_schema` hides constraints from
-/// read-only accounts, so its own catalog is used.
+/// Returns the query that lists a table's primary key columns, or `None` for a generic ODBC database. PostgreSQL's
+/// `information_schema` hides constraints from read-only accounts, so its own catalog is used.
 pub fn key(dialect: Dialect) -> Option<CatalogQuery> {
     let sql = match dialect {
         Dialect::Sqlite => {

@@ -73,7 +73,8 @@ impl ChildTable {
         if faults.is_empty() { Ok(child) } else { Err(faults) }
     }
 
-    /// Loads the child table's definition from the catalog, and returns the parent's join column.
+    /// Loads the child table's definition from the database catalog, and returns the name of the column of `parent` on which it
+    /// joins. `key` is the parent's key columns.
     pub async fn look_up(&mut self, connection: &Connection, parent: &Table, key: &[String]) -> Result<String, Error> {
         self.table = Some(self.table_with_column(connection, &self.on).await?);
         let same = Some(self.on.clone()).filter(|on| parent.has(on));
@@ -83,8 +84,8 @@ impl ChildTable {
         Ok(column)
     }
 
-    /// Fetches the children of all `rows` and adds them as an array. The array is sorted by content, so that unchanged data
-    /// gives an identical row.
+    /// Fetches this child table's rows for all parent `rows`, and adds them to each parent as an array. The array is sorted by
+    /// content, so that unchanged data gives an identical row.
     pub async fn nest(&self, connection: &Connection, rows: &mut [RowData]) -> Result<(), Error> {
         let (Some(table), Some(parent)) = (&self.table, &self.parent) else { return Ok(()) };
         let parents: BTreeSet<String> = rows.iter().map(|row| text(row, parent)).filter(|value| !value.is_empty()).collect();
@@ -106,8 +107,8 @@ impl ChildTable {
         Ok(())
     }
 
-    /// Groups children by parent. Returns `None` if a child's parent is ambiguous, in which case the caller queries fewer
-    /// parents at once.
+    /// Groups child rows by the join value in `parents` that they match. Returns `None` if a child's parent is ambiguous, in
+    /// which case the caller queries fewer parents at once.
     fn group_by_parent(&self, join: Join<'_>, parents: &[String], children: Vec<RowData>) -> Option<ChildrenByParent> {
         let mut candidates = HashMap::<String, Vec<&String>>::new();
         for parent in parents {
@@ -131,7 +132,8 @@ impl ChildTable {
         Some(by_parent)
     }
 
-    /// Returns the forms in which values of `on` may appear in the parent's column.
+    /// Converts values of the child table's join column (`on`) into all forms in which the parent's join column may store them,
+    /// such as padded or hex-encoded.
     pub fn parent_spellings(&self, values: &[String]) -> Vec<String> {
         let Some(table) = &self.table else { return Vec::new() };
         Join { dialect: table.dialect, from: table.kind(&self.on), to: &self.parent_kind }.all_spellings(values)

@@ -72,7 +72,8 @@ impl Connection {
         Ok(Self { driver: Driver::Native(native), dialect, detects_dialect: false })
     }
 
-    /// Runs a query whose columns are all strings. Stops early with `complete` set to false if the result exceeds 16 MiB.
+    /// Runs a query that selects `columns` columns, all as strings. Stops early with `complete` set to false if the result
+    /// exceeds 16 MiB.
     pub async fn fetch(&self, query: Query, columns: usize) -> Result<QueryResult, Error> {
         match &self.driver {
             Driver::Native(native) => native.fetch(query, columns).await,
@@ -80,10 +81,11 @@ impl Connection {
         }
     }
 
-    /// Runs the queries in order, and returns the first result that fills a page of `limit` rows, or else the last.
+    /// Runs the queries in order, and returns the first result that has `limit` rows or reaches the size limit, or else the
+    /// last result.
     ///
-    /// Results are never combined. A row committed between two queries could belong to the first, and the second would move
-    /// the cursor past it.
+    /// Results are never combined. A row committed between two queries could belong to the first, and the second would move the
+    /// cursor past it.
     pub async fn fetch_page(&self, queries: Vec<Query>, columns: usize, limit: usize) -> Result<QueryResult, Error> {
         let mut result = QueryResult::empty();
         for query in queries {
@@ -142,7 +144,7 @@ impl Connection {
         (schema.filter(|_| self.dialect != Dialect::Sqlite), bare)
     }
 
-    /// Runs a catalog query for the table `name`.
+    /// Runs a system catalog query about the table `name`, and returns its rows, each of `columns` strings.
     pub async fn query_catalog(&self, catalogue: &CatalogQuery, name: &str, columns: usize) -> Result<Vec<PackedStrings>, Error> {
         let (schema, table) = self.split_schema(name);
         let table = table.to_owned();

@@ -58,9 +58,9 @@ pub struct PollState {
     floor: Option<i64>,
     /// The last report of unreadable rows: its date, `/`, and their count or `?`. Format 1 has only the date.
     pub checked: String,
-    /// The upper bound of the current run of pages, if the object has one.
+    /// The highest watermark that the current poll reads, if the table has the `upper` option.
     pub bound: Option<String>,
-    /// For a list whose pages have ended: the last key fetched of the remaining rows.
+    /// For a full listing whose pages have ended: the last key fetched of the rows that no page returned.
     pub remaining_after: Option<Vec<String>>,
     /// The separate position for polling changed children.
     pub touched: Value,
@@ -70,7 +70,7 @@ pub struct PollState {
     watermark_column: Option<String>,
     /// The watermark format and the key columns. Missing in format 1.
     format: Option<(WatermarkFormat, String)>,
-    /// Whether the watermark settings have changed, so that this run only seeks the end without emitting rows.
+    /// Whether the watermark settings have changed, so that this poll only seeks the end of the table without emitting rows.
     pub is_seeking_end: bool,
 }
 
@@ -108,8 +108,8 @@ impl PollState {
         }
     }
 
-    /// Binds the position to a watermark column, and resets it if it was stored for another one. Differences in case or in an
-    /// optional schema prefix are ignored.
+    /// Stores the table and watermark column in the polling state. Resets the state if it was saved for a different table or
+    /// column. Differences in case or in an optional schema prefix are ignored.
     pub fn for_column(self, table: &str, watermark: &str) -> Self {
         let name = format!("{table}.{watermark}").to_lowercase();
         let is_same = |stored: &str| stored.rsplit('.').zip(name.rsplit('.')).all(|(was, is)| was == is);
@@ -121,7 +121,7 @@ impl PollState {
         Self { watermark_column: Some(name), ..state }
     }
 
-    /// Binds the position to a watermark format and key, and resets it if they have changed.
+    /// Stores the watermark format and key columns in the polling state, and resets the state if they have changed.
     ///
     /// The database would reject a value of another format, or sort it after all rows. A changed key matters only while the
     /// cursor contains a key.
@@ -136,7 +136,8 @@ impl PollState {
         Self { format: Some((kind, key)), ..state }
     }
 
-    /// Returns a position as if everything before the time or counter value `since` had been read.
+    /// Returns a polling position as if everything before the time or counter value `since` had been read, or `None` if `since`
+    /// is invalid. `poll_position` only supplies an example of the source's watermark format.
     pub fn since(kind: WatermarkFormat, since: &str, poll_position: &Position) -> Option<Position> {
         let like = Self::from_position(poll_position).last.map(|(mark, _)| mark).unwrap_or_default();
         // A source learns only at its first read that its integers are row versions.
@@ -148,12 +149,14 @@ impl PollState {
         Some(Self::starting_at(Some(to_source_format(kind, since, &like)?)).position())
     }
 
-    /// Creates a position that starts at a watermark in the source's format.
+    /// Creates a polling state that starts at the watermark `mark`, written in the source's format, or at the first row for
+    /// `None`.
     pub fn starting_at(mark: Option<String>) -> Self {
         Self { cursor: mark.map_or(Cursor::Start, Cursor::From), ..Self::default() }
     }
 
-    /// Returns the watermark below which no poll reads any more. For a run in progress it allows for the overlap at its end.
+    /// Returns the watermark, in milliseconds or counter units, below which polling will not read again, or `None` at the start
+    /// of the table. In the middle of a poll, `overlap` is subtracted, because the next poll goes back that far.
     pub fn reached(&self, kind: WatermarkFormat, overlap: i64) -> Option<i64> {
         match &self.cursor {
             Cursor::Start => None,
@@ -167,7 +170,7 @@ impl PollState {
         super::query::PageStart { cursor: &self.cursor, has_many_ties: self.has_many_ties() }
     }
 
-    /// Returns whether more rows share the cursor's watermark than the window can hold.
+    /// Returns whether more rows share the cursor's watermark than the deduplication window can hold.
     pub fn has_many_ties(&self) -> bool {
         self.ties > CAPACITY
     }
@@ -203,7 +206,8 @@ impl PollState {
         Position(json)
     }
 
-    /// Advances the cursor past a row. Returns true if the row has not been emitted with this content before.
+    /// Advances the cursor past the row with the watermark `mark` and `key`. Returns `true` if the row has not been emitted
+    /// with this content `fingerprint` before.
     pub fn advance(&mut self, kind: WatermarkFormat, mark: &str, key: &[String], fingerprint: u64) -> bool {
         self.ties = if matches!(&self.cursor, Cursor::After(known, _) if known == mark) { self.ties + 1 } else { 1 };
         match &mut self.cursor {
@@ -223,7 +227,8 @@ impl PollState {
         self.window.insert(units, fingerprint)
     }
 
-    /// Records a row without moving the cursor. Returns true if it has not been emitted with this content before.
+    /// Adds a row's content fingerprint to the deduplication window without moving the cursor. Returns `true` if the row has
+    /// not been emitted with this content before.
     pub fn insert_if_new(&mut self, kind: WatermarkFormat, mark: &str, fingerprint: u64) -> bool {
         self.window.insert(kind.parse_units(mark).or(self.high).unwrap_or_default(), fingerprint)
     }
@@ -233,18 +238,18 @@ impl PollState {
         overwrite(last_mark, last_key, mark, key);
     }
 
-    /// Returns the highest watermark, capped at the current time. Rows from a fast clock must not hide later rows with
-    /// correct timestamps.
+    /// Returns the highest watermark read, if any. A time is capped at now, because rows from a fast clock must not hide later
+    /// rows with correct timestamps.
     fn newest(&self, kind: WatermarkFormat) -> Option<i64> {
         let high = self.high?;
         Some(if kind.is_counter() { high } else { high.min(clock::now().unix_timestamp() * 1000) })
     }
 
-    /// Adapts a position of format 1, whose window covered only the `configured` overlap, even in the middle of a
-    /// run.
+    /// Upgrades a polling state saved in format 1, whose deduplication window covered only the `configured` overlap, even in
+    /// the middle of a poll.
     ///
-    /// It limits the new, wider `overlap` to that range. Earlier rows would be published and counted twice, which would show as a
-    /// gap in reconciliation.
+    /// It limits the new, wider `overlap` to that range. Earlier rows would be published and counted twice, which would show as
+    /// a gap in reconciliation.
     pub fn migrate_overlap(&mut self, kind: WatermarkFormat, configured: i64, overlap: i64) {
         let (Some(reached), Some(newest)) = (self.reached(kind, configured), self.newest(kind)) else { return };
         let (covered_from, is_format_1) = (reached.min(newest.saturating_sub(configured)), !self.checked.contains('/'));
@@ -253,10 +258,9 @@ impl PollState {
         }
     }
 
-    /// Adapts a position of format 1, which has fractional Unix times as the last whole value or as 0.
+    /// Upgrades a polling state saved in format 1, which stored a fractional Unix time as the last whole value or as 0.
     ///
-    /// Rows that it has read are not read again, unless the last one is in the future and would hide correctly timestamped
-    /// rows.
+    /// Rows already read are not read again, unless the last row is in the future and would hide correctly timestamped rows.
     pub fn migrate_fractional_times(&mut self, kind: WatermarkFormat) {
         let (WatermarkFormat::Unix | WatermarkFormat::UnixMillis, Some(stored_high), Some((mark, key))) =
             (kind, self.high, &self.last)
@@ -269,7 +273,8 @@ impl PollState {
         }
     }
 
-    /// Drops window entries that are older than the overlap or exceed the capacity.
+    /// Drops the entries of the deduplication window that are more than `overlap` behind the cursor or exceed the window's
+    /// capacity.
     pub fn trim(&mut self, kind: WatermarkFormat, overlap: i64) {
         let (Some(high), Some(newest)) = (self.high, self.newest(kind)) else {
             // Text watermarks have no age, so only the capacity applies.
@@ -284,8 +289,8 @@ impl PollState {
         }
     }
 
-    /// Ends a run of pages. The next poll starts `overlap` before the newest row, or at the start of the window if that is
-    /// later.
+    /// Ends a poll by moving the cursor back, so that the next poll catches late commits. It starts `overlap` before the newest
+    /// row, or at the start of the deduplication window if that is later.
     pub fn rewind(&mut self, kind: WatermarkFormat, overlap: i64) {
         self.trim(kind, overlap);
         self.bound = None;
@@ -302,14 +307,15 @@ impl PollState {
         };
     }
 
-    /// Returns the argument for [`Self::since`] to reread a range that the overlap could not cover, once all rows in it are
-    /// committed.
+    /// Removes a watermark range that the overlap could not cover from the waiting ranges, once all its rows must be committed.
+    /// Returns its start for a reread with [`Self::since`], or `None` if no range is ready.
     pub fn due_reread(&mut self, kind: WatermarkFormat, overlap: i64) -> Option<String> {
         let from = self.rescan.take_due(if kind.is_counter() { COMMIT_DELAY_MS } else { overlap }, clock::millis())?;
         format_since(kind, from)
     }
 
-    /// Moves the cursor back to `since`, so that the next poll emits the rows that have left the window again.
+    /// Moves the cursor back to the time or counter value `since`, so that the next poll again emits the rows that have left
+    /// the deduplication window.
     pub fn go_back(&mut self, kind: WatermarkFormat, since: &str) {
         let like = self.last.as_ref().map_or("", |(mark, _)| mark);
         if let Some(mark) = to_source_format(kind, since, like) {
@@ -324,12 +330,13 @@ fn next_watermark(kind: WatermarkFormat, units: i64) -> i64 {
     units.saturating_add(if !kind.is_counter() && units % 1000 == 0 { 1000 } else { 1 })
 }
 
-/// Formats watermark units as the string that [`PollState::since`] takes.
+/// Formats a watermark given in Unix milliseconds or counter units as the string that [`PollState::since`] takes.
 pub fn format_since(kind: WatermarkFormat, units: i64) -> Option<String> {
     if kind.is_counter() { kind } else { WatermarkFormat::Timestamp }.format_units(units, "")
 }
 
-/// Converts a time or counter value into the source's watermark format, using `like` as the example.
+/// Converts the time or counter value `since` into the source's watermark format, imitating the example watermark `like`.
+/// Returns `None` if it cannot be converted.
 fn to_source_format(kind: WatermarkFormat, since: &str, like: &str) -> Option<String> {
     match kind {
         WatermarkFormat::Text => Some(since.to_owned()),

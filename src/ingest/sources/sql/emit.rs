@@ -30,10 +30,11 @@ impl SqlSource {
         }
     }
 
-    /// Counts the rows without a usable watermark, which polling never reads, and reports them as a bad row.
+    /// Counts the rows without a usable watermark, which polling never reads, and reports their number as a rejected row in
+    /// `batch`.
     ///
-    /// It runs once a day. For text timestamps it also runs when a poll `begins`, as often as its cost allows. It never fails
-    /// a read: if the day's first count fails, that is reported and not retried.
+    /// It runs once a day. For text timestamps it also runs at the start of a poll (`begins`), as often as its cost allows. It
+    /// never fails a read: if the day's first count fails, that is reported and not retried.
     pub(super) async fn report_unreadable(&mut self, table: &Table, begins: bool, state: &mut PollState, batch: &mut Batch) {
         let (today, texts) = (clock::iso_date(clock::today()), self.has_text_times(table));
         let is_due = !state.checked.ends_with(UNKNOWN) && self.check_at.is_none_or(|at| at <= Instant::now());
@@ -115,7 +116,8 @@ fn find(value: &Value, character: char) -> Option<String> {
     }
 }
 
-/// Returns a key for use in an origin. A key that may be an ID number is replaced by its fingerprint.
+/// Returns a row's key for use in its origin (the string that says where the row came from). A key with 15 or more digits may
+/// be a resident ID number, and is replaced by its hash.
 fn masked_key(key: &str) -> String {
     let digits = key.bytes().filter(u8::is_ascii_digit).count();
     if digits < 15 { key.to_owned() } else { format!("{:016x}", fingerprint(key, &Value::Null)) }

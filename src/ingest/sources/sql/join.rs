@@ -16,8 +16,8 @@ pub struct Join<'a> {
 }
 
 impl Join<'_> {
-    /// Returns the strings as which a value may appear in the other column. Listing them, rather than trimming the column,
-    /// keeps its index usable.
+    /// Returns the forms, such as padded or hex-encoded, in which a value of the `from` column may be stored in the `to`
+    /// column. Listing them, rather than trimming the column, keeps its index usable.
     pub fn spellings(self, value: &str) -> Vec<String> {
         match (self.dialect.is_binary(self.from), self.dialect.is_binary(self.to)) {
             (true, true) => vec![value.to_owned()],

@@ -15,8 +15,8 @@ use errors::Fault;
 use model::clock;
 
 impl SqlSource {
-    /// Reads one page of the list and returns whether more follow. Every row is visited, so there is no overlap and no
-    /// polling for changed children.
+    /// Reads one page of a table's full listing into `batch`, and returns whether more pages follow. Every row is visited, so
+    /// there is no overlap and no polling for changed child rows.
     pub(super) async fn list_page(
         &mut self,
         table: &Table,
@@ -46,7 +46,8 @@ impl SqlSource {
         Ok(false)
     }
 
-    /// Fetches the next keys of rows that no page returned, and returns whether more follow.
+    /// Fetches up to `max` more keys of rows that no page of the full listing returned, and reports them in `batch` as still
+    /// present. Returns whether more follow.
     ///
     /// Rows that were read are not reported as present, because records that they no longer produce must be deleted.
     async fn list_remaining_keys(

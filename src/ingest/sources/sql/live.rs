@@ -67,7 +67,7 @@ impl Connection {
         Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())
     }
 
-    /// Lists the primary key columns of a table.
+    /// Lists the primary key columns of a table. The list is empty if the catalog does not give them or may not be read.
     async fn key(&self, name: &str) -> Result<Vec<String>, Error> {
         let Some(catalogue) = catalogue::key(self.detect_dialect().await?) else { return Ok(Vec::new()) };
         match self.query_catalog(&catalogue, name, 1).await {

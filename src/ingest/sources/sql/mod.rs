@@ -89,11 +89,11 @@ struct TableOptions {
     touch: Option<String>,
 }
 
-/// The upper bound of one run of pages, for watermarks that are change counters.
+/// The highest watermark that one poll reads, for watermarks that are change counters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum UpperBound {
-    /// The greatest watermark at the start of the run, so that the run ends even under continuous writes.
+    /// The greatest watermark at the start of the poll, so that the poll ends even under continuous writes.
     Max,
     /// Just below the oldest uncommitted change, so that everything up to the bound is complete.
     Settled,
@@ -213,14 +213,14 @@ impl SqlSource {
     }
 }
 
-/// Requires a key, because paging needs it to order rows with equal watermarks.
+/// Returns an error if no key columns are configured. Paging needs them to order rows with equal watermarks.
 fn check_key(key: &[String]) -> Option<Fault> {
     let message = "must list the columns that identify a row, which paging needs for rows with equal watermarks";
     key.is_empty().then(|| options::invalid_option("key", message))
 }
 
-/// Validates `upper = "settled"`, which needs database support and a counter watermark. Read as a time, the bound would lie
-/// in 1970 and no row would be read.
+/// Returns an error for `upper = "settled"` unless the database reports uncommitted changes and the watermark is a counter.
+/// Read as a time, the bound would lie in 1970 and no row would be read.
 fn check_settled(connection: &Connection, kind: WatermarkFormat) -> Option<Fault> {
     if !connection.detects_dialect && connection.dialect.committed_counter_sql().is_none() {
         return Some(settled_unsupported_error());
@@ -239,7 +239,7 @@ fn settled_unsupported_error() -> Fault {
         .hint("PostgreSQL and compatible databases do. When using ODBC, set `dialect` for them")
 }
 
-/// Returns whether an object's watermark is a change counter instead of a time.
+/// Returns whether a polled table's `options` declare its watermark column a change counter instead of a time.
 pub fn has_counter(options: &toml::Table) -> bool {
     options
         .get("watermark_format")
@@ -273,8 +273,8 @@ fn check_name(kind: &str, name: &str, schema: bool) -> Option<Fault> {
     (!dialect::valid_identifier(name, schema)).then(|| fault().expected("letters, digits, `_`, `$` and `#`"))
 }
 
-/// Rejects `gbk_in_latin1` for key, watermark and join columns. They are compared in the database, which sees only their
-/// bytes.
+/// Returns an error if `gbk`, the `gbk_in_latin1` option, names a key, watermark or join column in `compared`. These are
+/// compared in the database, which sees only their bytes.
 fn check_gbk<'a>(gbk: &[String], compared: impl IntoIterator<Item = &'a String>) -> Option<Fault> {
     let wrong = compared.into_iter().find(|name| gbk.contains(name))?;
     Some(options::invalid_option("gbk_in_latin1", format!("`{wrong}` is compared in the database and cannot be recoded")))

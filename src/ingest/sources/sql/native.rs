@@ -144,7 +144,8 @@ impl NativeDriver {
         })
     }
 
-    /// Runs a query whose columns are all strings. Stops early with `complete` set to false if the result exceeds 16 MiB.
+    /// Runs a query that selects `columns` columns, all as strings. Stops early with `complete` set to false if the result
+    /// exceeds 16 MiB. A timeout gives a retryable error.
     pub async fn fetch(&self, query: Query, columns: usize) -> Result<QueryResult, Error> {
         let (sql, is_cached) = (AssertSqlSafe(query.sql), query.args.len() <= MAX_CACHED_PARAMS);
         let work = async {
@@ -185,8 +186,8 @@ fn pool_options<DB: Database>() -> PoolOptions<DB> {
 /// locked.
 const MYSQL_LOGIN_ERRORS: [u16; 6] = [1044, 1130, 3118, 3955, 4150, 4151];
 
-/// Acquires a connection and recognizes rejected logins. Class 28 means a login failure only here, because MySQL also uses it
-/// for a view whose owner no longer exists.
+/// Acquires a pooled connection, and reports a rejected login as its own error. SQLSTATE class 28 means a login failure only
+/// here, because MySQL also uses it for a view whose owner no longer exists.
 fn acquire<DB: Database>(pool: &sqlx::Pool<DB>) -> BoxFuture<'_, Result<PoolConnection<DB>, Error>> {
     Box::pin(async move {
         db::poll_eagerly(pool.acquire()).await.map_err(|error| {

@@ -15,7 +15,8 @@ use crate::{Error, watermark::WatermarkFormat};
 use mapping::data::RowData;
 
 impl SortProfile {
-    /// Returns whether a page in string order may move the cursor past unread counters, as when `9900` follows `990`.
+    /// Returns whether a page sorted by the text column `column` may move the cursor past unread counter values, as when `9900`
+    /// directly follows `990`.
     fn may_skip(&self, cursor: &Cursor, rows: &[RowData], column: &str) -> bool {
         if self.padded.is_some() || self.measure_at.is_none() {
             return false;
@@ -34,10 +35,10 @@ impl SortProfile {
 }
 
 impl Table {
-    /// Fetches one page and returns its rows and whether more follow.
+    /// Fetches up to `limit` rows from `start`, with watermarks up to `upper`, and returns them with whether more may follow.
     ///
-    /// If string order may have skipped counters, the page is read again with zero padding. Other pages are not padded while
-    /// the lengths are unknown, because a table too large to probe can only be read through its index.
+    /// If string order may have skipped counter values, the page is read again with zero padding. Other pages are not padded
+    /// while the lengths are unknown, because a table too large to probe can only be read through its index.
     pub async fn page(
         &self,
         connection: &Connection,
@@ -60,8 +61,8 @@ impl Table {
         }
     }
 
-    /// Reuses the probed order of the previous definition if it is still valid. A table is reloaded after each failure, which
-    /// should not trigger another full column scan.
+    /// Copies the probed sort properties from `previous`, an earlier definition of this table, if they are still valid. A table
+    /// is reloaded after each failure, which should not trigger another full column scan.
     pub fn keep_order(&mut self, previous: Option<Self>, watermark: &str) {
         if let Some(previous) = previous
             && previous.order.is_measured
@@ -72,7 +73,8 @@ impl Table {
         }
     }
 
-    /// Probes the sort properties that are unknown or may have changed. A failed probe does not prevent reading.
+    /// Queries how the database sorts this table, where that is unknown or may have changed: the position of NULL, and whether
+    /// counters stored as text need zero padding. A failed probe does not prevent reading.
     pub async fn probe_order(&mut self, connection: &Connection, watermark: &str, kind: WatermarkFormat) {
         self.order.enum_by_text =
             (kind != WatermarkFormat::Text && self.is_declared_enum(watermark)).then(|| watermark.to_owned());

@@ -27,7 +27,7 @@ pub(super) fn stuck_page_error(table: &str) -> Error {
     ))
 }
 
-/// Counts the leading columns in which the database may consider two rows equal.
+/// Counts the leading columns in which the database may consider two rows equal, ignoring case, padding and leading zeros.
 fn common_prefix_len(row: &[String], other: &[String]) -> usize {
     row.iter().zip(other).take_while(|(left, right)| normalize_for_join(left) == normalize_for_join(right)).count()
 }
@@ -70,8 +70,8 @@ impl Table {
         Err(stuck_page_error(&self.name))
     }
 
-    /// Returns the index of the last row whose cursor cannot skip the following row. With `must_advance`, the cursor must
-    /// also be past the first row.
+    /// Returns the index of the last row after which the next page can start without skipping a row, if any. `texts` holds each
+    /// row's values of the sort `columns`. With `must_advance`, that row must also sort after the first.
     fn last_safe_row(&self, columns: &[String], texts: &[Vec<String>], must_advance: bool) -> Option<usize> {
         texts.windows(2).rposition(|pair| match self.reliable_columns(columns, &pair[0]) {
             Some(reliable) => {
@@ -82,17 +82,19 @@ impl Table {
         })
     }
 
-    /// Returns how many leading columns reliably position a row with inexact values, or `None` if all values are exact.
+    /// Returns how many leading sort columns reliably position a row that may have a rounded or garbled value, or `None` if all
+    /// values are exact.
     ///
-    /// Its cursor may land anywhere among the rows that share these columns. A rounded value keeps its order, but a garbled
-    /// one does not.
+    /// A cursor made from this row may land anywhere among the rows that share these columns. A rounded value keeps its order,
+    /// but a garbled value does not.
     fn reliable_columns(&self, columns: &[String], row: &[String]) -> Option<usize> {
         columns.iter().zip(row).enumerate().find_map(|(at, (column, text))| {
             if self.may_garble(text) { Some(at) } else { self.may_round(column, text).then_some(at + 1) }
         })
     }
 
-    /// Queries the cursor values of the first row of the page that would start after `row`.
+    /// Queries the first row that sorts after the cursor values `row`, and returns its values of `columns` (watermark, then
+    /// key). Returns `None` if there is no such row or the watermark is NULL.
     async fn first_row_after(
         &self,
         connection: &Connection,
@@ -124,10 +126,10 @@ impl Table {
 }
 
 impl SqlSource {
-    /// Defers the last row, and the rows before it with the same watermark and key, to the next page. Returns the row with
-    /// which that page should start.
+    /// Removes the last row of a full page, and the rows before it with the same watermark and key, leaving them to the next
+    /// page. Returns the first removed row.
     ///
-    /// If all rows have the same watermark and key, adds a bad row that reports the unreachable rows.
+    /// If all rows have the same watermark and key, returns `None` and reports in `batch` that further such rows are skipped.
     pub(super) fn trim_trailing_ties(
         &self,
         rows: &mut Vec<RowData>,

@@ -61,8 +61,8 @@ impl SqlSource {
         Ok(table)
     }
 
-    /// Returns the watermark for this time tomorrow, or `None` for counters. Later values are mistakes, and one such row
-    /// would hide all valid rows after it.
+    /// Returns the watermark for this time tomorrow, or `None` for counters. Polling ignores later values, because they are
+    /// mistakes and one such row would hide all valid rows after it.
     pub(super) fn tomorrow(&self) -> Option<String> {
         let tomorrow = (clock::now() + Duration::DAY).unix_timestamp() * 1000;
         if self.kind.is_counter() { None } else { self.kind.format_units(tomorrow, "") }
@@ -82,13 +82,14 @@ impl SqlSource {
         self.overlap_of(table, &self.watermark)
     }
 
-    /// Returns the overlap for polling by `column`, in watermark units.
+    /// Returns how far each poll by `column` goes back to catch late commits, in milliseconds or counter units.
     pub(super) fn overlap_of(&self, table: &Table, column: &str) -> i64 {
         let has_text_times = self.kind == WatermarkFormat::Timestamp && table.is_text(column);
         if has_text_times { self.overlap.max(TEXT_OVERLAP) } else { table.overlap(column, self.overlap) }
     }
 
-    /// Returns the upper watermark limit of the next page: tomorrow, or the run's bound if that is earlier.
+    /// Returns the highest watermark that the next page may include: this time tomorrow, or the current poll's upper bound if
+    /// that is earlier. `None` means no limit.
     fn upper(&self, state: &PollState) -> Option<String> {
         let tomorrow = self.tomorrow();
         let Some(bound) = &state.bound else { return tomorrow };
@@ -99,7 +100,8 @@ impl SqlSource {
         }
     }
 
-    /// Sets the upper bound at the start of a run. Returns false if the table has no rows to bound.
+    /// Queries the highest watermark that this poll may read and stores it in `state`, if the `upper` option is set and no
+    /// bound is stored yet. Returns `false` if the query finds none, as in an empty table.
     pub(super) async fn set_upper_bound(&self, table: &Table, state: &mut PollState) -> Result<bool, Error> {
         let (Some(upper), None) = (self.upper, &state.bound) else { return Ok(true) };
         let query = match upper {
@@ -118,7 +120,8 @@ impl SqlSource {
         Ok(state.bound.is_some())
     }
 
-    /// Reads pages until one contains new or changed rows, and returns them as a batch.
+    /// Reads pages of up to `max` rows from `position` until a page has new or changed rows, the table ends or the page limit
+    /// is reached. Returns those rows and the next position as a batch.
     async fn read_until_change(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let table = self.table().await?;
         let mut state =

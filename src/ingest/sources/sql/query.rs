@@ -74,10 +74,10 @@ pub fn page(
     ordered_query(builder, conditions, table, watermark, key, upper, limit)
 }
 
-/// Builds queries that each return a prefix of [`page`], from the narrowest to the full page query.
+/// Builds queries that each return the first rows of the [`page`] query, ordered from the narrowest to the full page query.
 ///
-/// An index seeks only to the watermark and is then scanned up to the key, so with many equal watermarks each page gets
-/// slower. With equality on the preceding columns, it can seek to a key column too.
+/// An index seeks only to the watermark and is then scanned up to the key, so with many equal watermarks each page gets slower.
+/// With equality on the preceding columns, it can seek to a key column too.
 pub fn page_prefixes(
     table: &Table,
     watermark: WatermarkColumn<'_>,
@@ -133,8 +133,8 @@ fn order(table: &Table, watermark: &str, key: &[String]) -> String {
     std::iter::once(watermark).chain(others).map(|column| table.column(column)).collect::<Vec<_>>().join(", ")
 }
 
-/// Builds the query for the rows that the pages up to `end` did not return, ordered by key. It starts after the key `after`
-/// unless that is empty.
+/// Builds the query for the rows that paging by watermark up to the cursor `end` did not return, ordered by key. It starts
+/// after the key values `after` unless they are empty.
 pub fn remaining_rows(
     table: &Table,
     watermark: WatermarkColumn<'_>,
@@ -162,7 +162,7 @@ pub fn sample_rows(table: &Table, limit: usize) -> Query {
     Query { sql: table.dialect.select_with_limit(&table.select(), &table.relation(), limit), args: Vec::new() }
 }
 
-/// Builds a query for one row with these values.
+/// Builds a query for one row whose `columns` equal `values`.
 pub fn with_values(table: &Table, columns: &[String], values: &[String]) -> Query {
     let mut builder = ConditionBuilder::of(table);
     let equal: Vec<String> = columns.iter().zip(values).map(|(column, value)| builder.equal(table, column, value)).collect();
@@ -177,8 +177,8 @@ pub fn max_watermark(table: &Table, watermark: &str) -> Query {
     Query { sql: dialect.select_with_limit(&dialect.as_text(watermark, table.kind(watermark)), &from, 1), args: Vec::new() }
 }
 
-/// Builds the query that counts rows no page returns: those with a null watermark, one beyond `upper`, or an unorderable text
-/// timestamp.
+/// Builds the query that counts the rows that polling never returns: those whose watermark is null or beyond `upper`. If
+/// `texts` is set, text timestamps that do not sort chronologically count too.
 pub fn count_unreadable(table: &Table, watermark: &str, upper: Option<&str>, texts: bool) -> Query {
     let mut builder = ConditionBuilder::of(table);
     let mut condition = format!("{} IS NULL", table.column(watermark));
@@ -214,7 +214,7 @@ fn count(table: &Table, expression: &str, condition: &str) -> String {
     format!("SELECT CAST(COUNT({expression}) AS {text}) FROM {} WHERE {condition}", table.relation())
 }
 
-/// Builds the query for the child rows of a page of parents.
+/// Builds the query for up to `limit` rows of a child table whose column `on` has one of the values in `parents`.
 pub fn children(table: &Table, on: &str, parents: &[String], limit: usize) -> Query {
     let mut builder = ConditionBuilder::of(table);
     let list: Vec<String> = parents.iter().map(|parent| builder.in_list_entries(table, on, parent)).collect();

@@ -28,8 +28,8 @@ impl RescanRanges {
         self.end.is_none()
     }
 
-    /// Records a range that a poll did not cover. Every poll reports it until newer rows arrive, but each part is reread only
-    /// once.
+    /// Adds `places`, a watermark range that a poll's overlap did not cover, to the ranges waiting for a reread. Every poll
+    /// reports the range until newer rows arrive, but each part is reread only once.
     pub fn add_range(&mut self, places: Range<i64>, now: i64) {
         let places = places.start.max(self.end.unwrap_or(i64::MIN))..places.end;
         if !places.is_empty() {
@@ -38,8 +38,8 @@ impl RescanRanges {
         }
     }
 
-    /// Returns the start of the range to reread, once it has waited `wait` milliseconds. Ranges recorded meanwhile start
-    /// waiting now.
+    /// Removes the waiting watermark range once it has waited `wait` milliseconds, and returns its start for a reread.
+    /// Otherwise returns `None`. Ranges added meanwhile start waiting at `now`.
     pub fn take_due(&mut self, wait: i64, now: i64) -> Option<i64> {
         let PendingRange { places, .. } = self.waiting.take_if(|waiting| now - waiting.since >= wait)?;
         self.waiting = self.end.filter(|end| *end > places.end).map(|end| PendingRange { places: places.end..end, since: now });

@@ -39,8 +39,8 @@ impl SortProfile {
         if self.is_padded(column) { format!("{:0>PADDED_WIDTH$}", value.trim()) } else { value.to_owned() }
     }
 
-    /// Returns whether NULL sorts last. Standard SQL does not define it. The generic dialect assumes so unless probed, as for
-    /// the PostgreSQL family behind ODBC.
+    /// Returns whether the database sorts NULL last, which standard SQL leaves open. The generic dialect assumes so unless a
+    /// probe showed otherwise, as for the PostgreSQL family behind ODBC.
     pub fn is_null_last(&self, dialect: Dialect) -> bool {
         match dialect {
             Dialect::Generic => self.is_null_first != Some(true),

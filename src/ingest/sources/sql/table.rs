@@ -34,7 +34,8 @@ pub struct Table {
 }
 
 impl Table {
-    /// Uppercases the column names if the adapter uses uppercase and the database has folded them all to lowercase.
+    /// Uppercases the table's column names if they are all lowercase in the database, and the adapter writes all `needed`
+    /// columns in uppercase.
     pub fn fold_column_case(mut self, needed: &[String]) -> Self {
         let upper = |name: &String| !self.has(name) && self.has(&name.to_lowercase()) && *name == name.to_uppercase();
         let lower = self.columns.iter().all(|column| column.name == column.name.to_lowercase());
@@ -47,7 +48,8 @@ impl Table {
         self
     }
 
-    /// Returns the `FROM` expression: the aliased table, wrapped in a subquery that renames the columns if they are folded.
+    /// Returns the `FROM` expression: the aliased table. If its column names were uppercased to match the adapter, it is
+    /// wrapped in a subquery that renames them.
     pub fn relation(&self) -> String {
         let (table, quote) = (self.dialect.quote_table(&self.name), |name: &str| self.dialect.quote(name));
         // MySQL column names are case-insensitive. Before 5.7, a subquery here would copy the whole table for each statement.
@@ -108,8 +110,8 @@ impl Table {
         ["char", "text", "clob", "string"].iter().any(|text| kind.contains(text)) || self.is_declared_enum(column)
     }
 
-    /// Returns the overlap in milliseconds for a column. It is rounded up to whole days for a date column, because the
-    /// database drops the time of day.
+    /// Returns the polling overlap `wanted`, in milliseconds, rounded up to whole days if `column` is a date column, because
+    /// the database drops the time of day.
     pub fn overlap(&self, column: &str, wanted: i64) -> i64 {
         let has_time = matches!(self.dialect, Dialect::Oracle | Dialect::Dameng | Dialect::Sqlite);
         if has_time || !self.kind(column).eq_ignore_ascii_case("date") {
@@ -129,7 +131,7 @@ impl Table {
         self.columns.iter().any(|known| known.name == column)
     }
 
-    /// Fails unless the table has all columns that the mapping program reads.
+    /// Fails unless the table has all `required` columns, which the mapping script reads.
     pub fn require(&self, required: &[String]) -> Result<(), Error> {
         let missing: Vec<&str> = required.iter().map(String::as_str).filter(|name| !self.has(name)).collect();
         let Some(first) = missing.first() else { return Ok(()) };

@@ -29,7 +29,7 @@ pub struct ChildWatermark {
 }
 
 impl ChildWatermark {
-    /// Parses `<table>.<column>`, where the table must be one of `children`.
+    /// Parses the `touch` option, `<table>.<column>`, where the table must be one of `children`.
     pub fn new(given: &str, children: &[ChildTable]) -> Result<Self, Fault> {
         let found = given.rsplit_once('.').and_then(|(table, column)| {
             Some((children.iter().position(|child| child.table_name.eq_ignore_ascii_case(table))?, column))
@@ -59,7 +59,7 @@ impl ChildWatermark {
 }
 
 impl SqlSource {
-    /// Initializes the cursor for child changes, if the position has none.
+    /// Initializes the separate cursor that polls the `touch` child table for changes, unless `state` already has one.
     pub(super) async fn init_child_cursor(&self, state: &mut PollState) -> Result<(), Error> {
         let Some((touch, table)) = self.touch.as_ref().and_then(|touch| Some((touch, touch.table.as_ref()?))) else {
             return Ok(());
@@ -74,7 +74,8 @@ impl SqlSource {
         Ok(())
     }
 
-    /// Reads one page of changed children and adds their parents to the batch. Returns whether more follow.
+    /// Reads one page of changed rows from the `touch` child table, and adds their parent rows to the batch. Returns whether
+    /// more pages follow.
     pub(super) async fn poll_changed_children(
         &self,
         table: &Table,
@@ -131,7 +132,8 @@ impl SqlSource {
         Ok(full)
     }
 
-    /// Fetches parents by their join column and emits those that have changed.
+    /// Fetches the parent rows whose join values with `child` are in `parents`, nests their child rows, and adds those that
+    /// have changed to `batch`.
     async fn emit_parents(
         &self,
         table: &Table,

@@ -70,7 +70,8 @@ impl Client {
         self.transport.send_with_retries(request, token, read).await?.or_refused(request)
     }
 
-    /// Discards the cached token. Returns false if the client has no renewable token.
+    /// Discards the cached OAuth token, so that the next request fetches a new one. Returns `false` if the client does not use
+    /// OAuth.
     pub async fn renew(&self) -> bool {
         let ClientAuth::Granted(grant) = &self.auth else { return false };
         grant.clear().await;

@@ -8,8 +8,8 @@ use errors::Fault;
 /// The tolerated error in a reported total, in rows. Totals change during paging.
 const TOTAL_TOLERANCE: u64 = 2;
 
-/// Returns whether `read` rows reach the total. A total below the `rows` of its own response is ignored, because some servers
-/// count only on the first page and report 0 afterwards.
+/// Returns whether the `read` rows so far reach the server's reported `total`. A total below `rows`, the size of its own page,
+/// is ignored, because some servers count only on the first page and report 0 afterwards.
 pub fn is_reached(total: Option<u64>, read: u64, rows: u64) -> bool {
     total.is_some_and(|total| (rows..=read).contains(&total))
 }
@@ -33,7 +33,8 @@ pub struct RepeatedRows {
 }
 
 impl RepeatedRows {
-    /// Records a row by its fingerprint, with its change time and page number.
+    /// Notes that the row with the fingerprint `row` and the change time `time` appeared on `page`, and counts it as repeated
+    /// if it was seen before.
     pub fn observe(&mut self, row: u64, time: &str, page: u64) {
         if self.time != time {
             self.run += 1;
@@ -45,14 +46,14 @@ impl RepeatedRows {
         self.rows.insert(row);
     }
 
-    /// Returns whether the repeated rows probably displace others, because the same ones repeated in the pass `before`. A
-    /// list that merely shifts repeats different rows in each pass.
+    /// Returns whether the rows that repeat across pages probably displace other rows, because the same rows repeated in
+    /// `before`, the previous read of these pages. A list that merely shifts repeats different rows each time.
     pub fn hide_rows(&self, before: &Self) -> bool {
         !self.has_duplicates && self.rows.len() as u64 > TOTAL_TOLERANCE && self.rows == before.rows
     }
 
-    /// Returns whether sorting by time alone explains the repeats. With other timestamps between them, they may be real
-    /// duplicates.
+    /// Returns whether the rows that repeat across pages are explained by a server that sorts by time alone, because they
+    /// repeat among equal timestamps. With other timestamps between them, they may be real duplicates.
     pub fn are_explained_by_ties(&self) -> bool {
         self.tied > TOTAL_TOLERANCE
     }
@@ -89,7 +90,8 @@ pub struct LastPageDetector {
 }
 
 impl LastPageDetector {
-    /// Records the page with this 1-based number, which returned `rows` of the `requested` rows.
+    /// Updates the statistics with page `number` (1-based), which returned `rows` of the `requested` rows. `total` is the row
+    /// count that the server reported, if any.
     pub fn observe(&mut self, number: u64, (rows, requested): (u64, u64), total: Option<u64>) {
         (self.short, self.empty, self.as_long) = (rows < requested, rows == 0, rows > 0 && rows == self.longest);
         self.longest = self.longest.max(rows);
@@ -106,25 +108,25 @@ impl LastPageDetector {
         self.looks_last = self.empty || self.is_total_reached() || (self.short && !self.is_in_doubt());
     }
 
-    /// Records a page that has a cursor to a next one.
+    /// Updates the statistics with a page of cursor paging, which returned `rows` of the `requested` rows.
     pub fn observe_cursor_page(&mut self, rows: u64, requested: u64) {
         self.looks_last = rows == 0 || (rows < requested && rows != self.longest);
         self.longest = self.longest.max(rows);
     }
 
-    /// Returns whether null in place of the next page's list may mean that the rows have ended. `total` is the one in that
-    /// response.
+    /// Returns whether a null in place of the next page's row list may mean that the rows have ended. `total` is the row count
+    /// reported in that response.
     pub fn may_be_null(&self, total: Option<u64>) -> bool {
         !self.has_link && (self.looks_last || (self.longest == 0 && total == Some(0)))
     }
 
-    /// Returns whether the pages ended on a full page although the total indicates more.
+    /// Returns whether the last non-empty page was full although the server's reported total indicates more rows.
     pub fn is_cut(&self) -> bool {
         self.is_cut_short
     }
 
-    /// Returns the total if the finished pages fall short of it by a page or a tenth. A smaller gap may be rows that the
-    /// server counts but hides.
+    /// Returns the server's reported total if the rows received fall short of it by a page or a tenth, or else `None`. A
+    /// smaller gap may be rows that the server counts but hides. `requested` is the page size.
     pub fn total_if_short(&self, requested: u64) -> Option<u64> {
         let (total, length) = (self.total?, if self.has_length { self.longest } else { requested });
         let given = self.first?.saturating_sub(1).saturating_mul(length).saturating_add(self.given);
@@ -132,37 +134,38 @@ impl LastPageDetector {
         (self.is_cut_short || (missing > TOTAL_TOLERANCE && missing >= length.min(total / 10))).then_some(total)
     }
 
-    /// Returns the total if every row returned so far counts towards it. Pages that exceed the total or the `requested` size
-    /// overlap without losing rows.
+    /// Returns the server's reported total if every row received so far counts towards it. Returns `None` if the pages exceed
+    /// that total or the `requested` page size, because such pages overlap without losing rows.
     pub fn total_if_consistent(&self, requested: u64) -> Option<u64> {
         let given = self.first?.saturating_sub(1).saturating_mul(self.longest).saturating_add(self.given);
         self.total.filter(|total| given <= *total && self.longest <= requested)
     }
 
-    /// Records a page's rows, and returns whether it is non-empty and contains only rows seen before.
+    /// Remembers the fingerprints of a page's rows, and returns whether the page is non-empty and has only rows seen before.
     pub fn repeats(&mut self, fingerprints: impl ExactSizeIterator<Item = u64>) -> bool {
         let (known, is_empty) = (self.rows.len(), fingerprints.len() == 0);
         self.rows.extend(fingerprints);
         !is_empty && self.rows.len() == known
     }
 
-    /// Returns whether a rejected request for the next page may mean that there is none. Some services treat paging past the
-    /// end as an error.
+    /// Returns whether the server's `rejection` of the next page may just mean that no page is left. Some services treat paging
+    /// past the end as an error.
     pub fn may_mean_end(&self, rejection: &Fault) -> bool {
         self.short && !self.has_link && !is_auth_failure(rejection) && !(self.as_long && self.unread)
     }
 
-    /// Returns whether the total confirms that no page is left.
+    /// Returns whether the server's reported total row count confirms that no page is left.
     pub fn is_total_reached(&self) -> bool {
         self.total.is_some_and(|total| total >= self.longest) && !self.unread
     }
 
-    /// Returns whether the total indicates pages after page `number`.
+    /// Returns whether the server's reported total row count indicates pages after page `number` (1-based).
     pub fn has_pages_after(&self, number: u64) -> bool {
         self.longest > 0 && self.total.is_some_and(|total| number.saturating_mul(self.longest) < total)
     }
 
-    /// Returns whether an apparent end may be a failure with more rows behind it.
+    /// Returns whether an apparent end of the pages may be a failure with more rows behind it: the last page was as long as any
+    /// before it, or the reported total indicates more.
     pub fn is_in_doubt(&self) -> bool {
         self.as_long || self.unread
     }

@@ -26,7 +26,7 @@ pub struct PagingPlan {
     /// The name of the API in errors. `pointer` is the JSON pointer to its rows, if there is one.
     pub shown: String,
     pub pointer: Option<String>,
-    /// The `since` of the very first sweep.
+    /// The `since` value of the very first poll.
     pub start: Option<String>,
     /// The other options that affect which rows a `since` returns. They are part of the position's fingerprint.
     pub query_options: Value,
@@ -46,8 +46,8 @@ impl PagingPlan {
         })
     }
 
-    /// Parses a change time into watermark units. .NET dates are parsed only if the adapter configures a format, because they
-    /// do not show which format `since` needs.
+    /// Parses a row's change time into Unix milliseconds or a counter value, or `None` if it is invalid. .NET dates are parsed
+    /// only if the adapter configures a format, because they do not show which format the `since` parameter needs.
     pub fn units(&self, updated: &str) -> Option<i64> {
         self.kind.and_then(|_| parse_dot_net_date(updated)).or_else(|| self.kind_of(updated).parse_units(updated))
     }

@@ -16,7 +16,8 @@ pub struct StatusCheck {
 }
 
 impl StatusCheck {
-    /// Checks the status fields of one response, and remembers them as the success pattern if it has rows.
+    /// Checks the success flag and return code of one API response. If the response has rows, remembers them as this server's
+    /// way of reporting success.
     ///
     /// # Errors
     /// The response reports a failure.
@@ -40,7 +41,8 @@ impl StatusCheck {
     }
 }
 
-/// Returns whether a response without rows and without a success flag is an empty page.
+/// Returns whether a response without rows and without a success flag is an empty page rather than a failure. `success` is the
+/// status of the last response that had rows.
 fn is_empty_page(status: &Status, success: Option<&Status>) -> bool {
     if status.says_no_data || success == Some(status) {
         return true;

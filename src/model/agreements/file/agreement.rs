@@ -137,7 +137,8 @@ fn when(section: &Section<'_>) -> DisclosureMode {
     }
 }
 
-/// Defaults to true for records that are pushed. An answer to a lookup is never withdrawn.
+/// Parses an agreement's `withdraw` flag: whether the partner gets a delete when a record leaves the agreement. It defaults to
+/// true for pushed records. Data disclosed on request cannot be withdrawn.
 fn withdraw(section: &Section<'_>, when: DisclosureMode) -> bool {
     if section.get("withdraw").is_none() {
         return when == DisclosureMode::Recorded;
@@ -154,7 +155,8 @@ fn withdraw(section: &Section<'_>, when: DisclosureMode) -> bool {
     withdraw
 }
 
-/// Returns the query kinds that the person must have authorised, if `authorisation` is a list.
+/// Returns the kinds of asset query, such as `DEPOSIT`, that the person concerned must have authorised. Returns `None` if the
+/// agreement's `authorisation` is absent or a boolean.
 fn scope(section: &Section<'_>, when: DisclosureMode) -> Option<Vec<String>> {
     let value = section.get("authorisation").filter(|value| value.get_ref().as_bool().is_none())?;
     if value.get_ref().as_array().is_none_or(|list| list.iter().next().is_none()) {
@@ -248,7 +250,7 @@ fn fields(section: &Section<'_>, dataset: &str, listed: Option<&[String]>) -> BT
     fields
 }
 
-/// Returns whether the dataset has this field, either as a value or as an object with inner fields.
+/// Returns whether `field` is among a dataset's dotted field names (`listed`), either itself or as an object with inner fields.
 pub(super) fn is_known(listed: &[String], field: &str) -> bool {
     listed.iter().any(|name| name == field) || has_inner(listed, field)
 }

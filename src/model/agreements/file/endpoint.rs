@@ -11,7 +11,8 @@ use super::{
 use crate::agreements::{network::Network, partner::QueryEndpoint};
 use crate::toml_reader::Section;
 
-/// Parses the `[query]` endpoint. An unset URL variable is not an error: queries then wait in the mailbox.
+/// Parses `[query]`, the endpoint at which a partner receives verification queries. Returns `None` if the table is absent or
+/// its URL variable is unset. That is not an error: queries then wait in the partner's mailbox.
 pub(super) fn query(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<QueryEndpoint> {
     let section = root.section(
         "query",
@@ -36,8 +37,8 @@ pub(super) fn query(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Q
     Some(QueryEndpoint { url, sftp, public_key, next_public_key, every, allow, timeout, ca_file })
 }
 
-/// Reads the current and the next public key for the partner's files. A next key alone is an error, because files that are
-/// not signed yet would be rejected.
+/// Reads the current and the next public key that verify the partner's signed files, in that order. A next key alone is an
+/// error, because files that are not signed yet would be rejected.
 pub(super) fn public_keys(section: &Section<'_>) -> (Option<String>, Option<String>) {
     if section.get("next_public_key").is_some() && section.get("public_key").is_none() {
         section.report_error(
@@ -50,7 +51,8 @@ pub(super) fn public_keys(section: &Section<'_>) -> (Option<String>, Option<Stri
     (section.optional_text("public_key"), section.optional_text("next_public_key"))
 }
 
-/// Reads the path of the hub's private key and the server's host key. Both are required for an SFTP URL.
+/// Reads the path of the hub's private SSH key and the server's host key, or returns `None` if either is missing. Both are
+/// required for an SFTP URL.
 pub(super) fn server(section: &Section<'_>, lookup: &SecretResolver<'_>, url: &str) -> Option<(PathBuf, String)> {
     let key = section.get("key_file").and_then(|_| section.optional_text("key_file"));
     let host = section.get("host_key").and_then(|_| section.optional_text("host_key"));

@@ -54,7 +54,8 @@ fn unset(section: &Section<'_>, lookup: &SecretResolver<'_>, key: &str, variable
     }
 }
 
-/// Resolves two secrets by name. The first is required and the second is optional.
+/// Resolves the two secrets in `names`, the current and the next one, from variables or files, and returns those found. The
+/// first is required and the second is optional.
 pub(super) fn secrets(section: &Section<'_>, lookup: &SecretResolver<'_>, names: [&str; 2]) -> Vec<SecretString> {
     let [first, next] = names;
     if section.get(first).is_none() && section.get(&format!("{first}_file")).is_none() {

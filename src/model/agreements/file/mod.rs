@@ -116,7 +116,8 @@ pub(super) fn read(
     }
 }
 
-/// Accepts `envelope = "standard"`, which existing files have, and rejects every other value.
+/// Reports an error if the partner file sets `envelope` to anything but `"standard"`. That value is accepted because existing
+/// files have it.
 fn check_envelope(root: &Section<'_>) {
     if root.optional_text("envelope").is_some_and(|form| form != "standard") {
         let expected = "no `envelope` line: tell the partner that `sequence` is a string, then remove the line";
@@ -124,8 +125,9 @@ fn check_envelope(root: &Section<'_>) {
     }
 }
 
-/// The text of a partner file without the lines that [`UNSUPPORTED_FORM`] rejects. The last good copy of a file is read through this
-/// function, so that records keep reaching the partner until an operator has removed the line from the file itself.
+/// Returns the text of a partner file without the `envelope` and `charset` lines that [`UNSUPPORTED_FORM`] rejects. The last
+/// good copy of a file is read through this function, so that records keep reaching the partner until an operator has removed
+/// the line from the file itself.
 pub(super) fn without_unsupported_forms(text: &str) -> String {
     let is_form_key = |line: &&str| line.split_once('=').is_some_and(|(key, _)| matches!(key.trim(), "envelope" | "charset"));
     let is_supported = |line: &&str| line.contains("standard") || line.contains("true");
@@ -138,7 +140,8 @@ fn schemas_token(keys: &AgreementKeys, slug: &str) -> String {
     unlike_numbers(&sha256(keys.partner(slug).hash("civilhub/schemas").as_bytes())[..12])
 }
 
-/// Parses the `dataset = "field"` entries of `[sends]`.
+/// Parses the `[sends]` table of a partner file: the datasets that the partner may submit, each with the field that identifies
+/// a record.
 fn sends(root: &Section<'_>, context: &ValidationContext<'_>) -> BTreeMap<String, String> {
     let mut found = BTreeMap::new();
     let Some(section) = root.open_section("sends") else { return found };

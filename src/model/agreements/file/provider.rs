@@ -48,7 +48,8 @@ pub(super) fn provider(root: &Section<'_>, slug: &str, agreements: &[Agreement])
     Some(ProviderSettings { code, kinds, within: within(&section), format })
 }
 
-/// Returns the `query_kind` codes listed under `key`, and reports unknown kinds.
+/// Returns the kinds of verification query (codes of `query_kind`, such as `VEHICLE`) listed under `key`, and reports unknown
+/// kinds.
 pub(super) fn kinds(section: &Section<'_>, key: &str) -> Vec<String> {
     let list = CodeLists::embedded().get("query_kind");
     let mut kinds = Vec::new();
@@ -77,8 +78,9 @@ fn within(section: &Section<'_>) -> AnswerDeadline {
     })
 }
 
-/// Returns the default provider settings for a file without `[provider]`. If its query agreement names a bank in
-/// `bank_codes`, it answers account queries with that bank's format and deadline.
+/// Returns default settings for answering verification queries, for a partner file without `[provider]`. If its `asset-query`
+/// agreement names a bank in `bank_codes`, the partner answers account queries with that bank's format and deadline. Otherwise
+/// returns `None`.
 fn bank_defaults(agreements: &[Agreement], format: Option<String>) -> Option<ProviderSettings> {
     let query_agreement =
         agreements.iter().find(|agreement| agreement.dataset == QUERY && agreement.when == DisclosureMode::Requested)?;

@@ -43,7 +43,8 @@ const MAILBOX_KEYS: [&str; 8] =
 const FILE_KEYS: [&str; 10] =
     ["kind", "rate_per_second", "charset", "url", "key_file", "host_key", "public_key", "next_public_key", "every", "linger"];
 
-/// Parses `[transport]` into the transport and its rate limit per second.
+/// Parses the `[transport]` table of a partner file into the transport and its limit of deliveries per second (`None` for no
+/// limit). Errors are reported through `root`.
 pub(super) fn transport(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<(Transport, Option<NonZeroU32>)> {
     if root.get("transport").is_none() {
         root.report_error(MISSING, "transport", "`[transport]` is missing", "a table with `kind`");

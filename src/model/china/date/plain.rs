@@ -50,7 +50,8 @@ fn ymd(year: &str, month: &str, day: &str) -> Option<Date> {
     Date::from_calendar_date(i32::try_from(year).ok()?, month, u8::try_from(number(day)?).ok()?).ok()
 }
 
-/// Splits off a trailing `Z`, `+08:00` or `+0800`. The default is China Standard Time.
+/// Splits a time of day from its trailing `Z`, `+08:00` or `+0800`. The default zone is China Standard Time. Returns `None` for
+/// a malformed zone.
 pub(super) fn split_zone(clock: &str) -> Option<(&str, UtcOffset)> {
     if let Some(clock) = clock.strip_suffix(['Z', 'z']) {
         return Some((clock.trim(), UtcOffset::UTC));

@@ -30,7 +30,8 @@ const REPLACEMENTS: [(&str, &str); 16] = [
     (",", " "),
 ];
 
-/// Rewrites a value as `yyyy-m-d h:m:s.f`, followed by its zone if it has one.
+/// Rewrites a date or time with month names, Chinese numerals or another non-numeric format as `yyyy-m-d h:m:s.f`, followed by
+/// its zone if it has one. Returns `None` if any part is not recognised.
 pub(super) fn plain(value: &str) -> Option<String> {
     let value = Some(value.trim()).filter(|value| value.chars().nth(MAX_LENGTH).is_none())?;
     let text: String = value.chars().map(half_width).map(|c| c.to_ascii_lowercase()).collect();
@@ -41,7 +42,8 @@ pub(super) fn plain(value: &str) -> Option<String> {
     })
 }
 
-/// Rewrites machine formats: .NET's `/Date(1499065445000)/`, `20170703150405000`, and XML Schema's date `2017-07-03+08:00`.
+/// Rewrites a machine-written date or time in the plain numeric format: .NET's `/Date(1499065445000)/`, `20170703150405000`, or
+/// XML Schema's date `2017-07-03+08:00`. Returns `None` for other text.
 fn rewrite_machine_format(text: &str) -> Option<String> {
     if let Some(inner) = text.strip_prefix("/date(").and_then(|rest| rest.strip_suffix(")/")) {
         // The zone after the number does not change the instant.

@@ -20,7 +20,8 @@ fn change(line: &'static str) -> Option<CodeChange> {
     Some((stem(fields.next()?), stem(fields.next()?), fields.next()?.parse().ok()?))
 }
 
-/// Registers the code changes in the operator's rows, all or none. Known pairs are skipped.
+/// Registers the changes of division code (`old_code` to `code`) in the operator's rows, or none of them if any is invalid.
+/// Known pairs are skipped. `is_known` says whether an old code exists.
 pub(super) fn add<'l>(lines: impl Iterator<Item = &'l AddedRow>, is_known: impl Fn(u64) -> bool) -> Result<(), Vec<Fault>> {
     let (mut all, mut faults) = (CHANGES.to_vec(), Vec::new());
     for line in lines.filter(|line| !line.old_code.is_empty()) {
@@ -56,8 +57,8 @@ pub(super) fn add<'l>(lines: impl Iterator<Item = &'l AddedRow>, is_known: impl 
     Ok(())
 }
 
-/// Returns the [`stem`] of the same division in the given year. For `220381` and `220184`, it is the first until 2019 and the
-/// second afterwards.
+/// Returns the code that a division had in `year`, without zero padding (its [`stem`]). For `220381` and `220184`, that is the
+/// first until 2019 and the second afterwards.
 ///
 /// A township does not follow its county's change, because its own digits may have changed too. Do not use this for access
 /// control, which applies to the explicitly named codes.
@@ -76,7 +77,7 @@ pub fn stem_in(code: &str, year: i32) -> &str {
     digits
 }
 
-/// Returns every [`stem`] that the division has ever had, newest first.
+/// Returns every code that the division has ever had, newest first, each without zero padding (its [`stem`]).
 pub fn stems(code: &str) -> Vec<&str> {
     let mut all = vec![stem_in(code, i32::MAX)];
     for &(old, new, _) in changes().iter().rev() {

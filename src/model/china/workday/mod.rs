@@ -41,17 +41,19 @@ pub fn load(folder: &Path) -> Result<(), Vec<Fault>> {
     Ok(())
 }
 
-/// Whether the hub knows the State Council's notice for a year.
+/// Returns whether the State Council's public holiday schedule for `year` is built in or loaded.
 pub fn has_notice(year: i32) -> bool {
     YEARS.read().unwrap_or_else(PoisonError::into_inner).contains_key(&year)
 }
 
-/// Returns whether the deadline `last` may still change, because a year between today and the deadline has no notice.
+/// Returns whether the deadline date `last` may still change, because the official holiday schedule is missing for a year
+/// between today and the deadline.
 pub fn is_provisional(today: Date, last: &str) -> bool {
     date::cn_date(last).is_ok_and(|last| (today.year()..=last.year()).any(|year| !has_notice(year)))
 }
 
-/// Whether offices are open.
+/// Returns whether government offices in China are open on `day`, allowing for public holidays and the weekend days worked in
+/// exchange.
 pub fn is_workday(day: Date) -> bool {
     let years = YEARS.read().unwrap_or_else(PoisonError::into_inner);
     match years.get(&day.year()) {
@@ -78,22 +80,23 @@ pub fn add_workdays(day: Date, count: u32) -> Date {
     current
 }
 
-/// Returns the first year whose notice should exist by `today` but is missing. Next year's notice is expected from the start
-/// of November.
+/// Returns the first year whose official holiday schedule should be published by `today` but is not loaded. Next year's
+/// schedule is expected from the start of November.
 pub fn missing_notice_year(today: Date) -> Option<i32> {
     let last = if today.month() >= Month::November { today.year() + 1 } else { today.year() };
     (today.year()..=last).find(|year| !has_notice(*year))
 }
 
-/// Returns the number of days until the end of the consecutive years that have a notice: 0 on the last day, negative in a
-/// year without a notice.
+/// Returns for how many days after `today` the official holiday schedule is known without a gap: 0 on the last such day, and
+/// negative in a year without a schedule.
 pub fn days_left(today: Date) -> i64 {
     let unknown = (today.year()..=Date::MAX.year()).find(|year| !has_notice(*year));
     let first = unknown.and_then(|year| Date::from_calendar_date(year, Month::January, 1).ok());
     (first.unwrap_or(Date::MAX) - today).whole_days() - 1
 }
 
-/// Formats a deadline such as `2028-01-05`, adding a remark if it is provisional.
+/// Returns the deadline date `last`, such as `2028-01-05`, with a remark if it is provisional because an official holiday
+/// schedule is still missing.
 pub fn describe_deadline(today: Date, last: &str) -> String {
     if is_provisional(today, last) {
         return format!(

@@ -39,12 +39,12 @@ struct Holiday {
     worked: Vec<Datetime>,
 }
 
-/// Parses the embedded notices.
+/// Parses the official holiday schedules that are embedded in the binary.
 pub(super) fn built_in() -> Years {
     BUILT_IN.into_iter().filter_map(|(year, text)| Some((year, parse(year, text).ok()?))).collect()
 }
 
-/// Reads all `<year>.toml` files in a folder.
+/// Reads the holiday schedules in all `<year>.toml` files of a folder. A missing folder counts as empty.
 pub(super) fn read(folder: &Path) -> Result<Years, Vec<Fault>> {
     let files = match files::text_file::tomls(folder) {
         Ok(files) => files,
@@ -87,8 +87,8 @@ fn parse(year: i32, text: &str) -> Result<Year, Vec<Fault>> {
     if faults.is_empty() { check_complete(year, days) } else { Err(faults) }
 }
 
-/// Checks that the file includes 1 January, 1 May and 1 October, which every notice does. A file replaces its whole year, so
-/// a partial file would turn the other holidays into workdays.
+/// Returns `days` if that holiday schedule includes 1 January, 1 May and 1 October, as every official one does, and fails
+/// otherwise. A file replaces its whole year, so a partial file would turn the other holidays into workdays.
 fn check_complete(year: i32, days: Year) -> Result<Year, Vec<Fault>> {
     let fixed = [Month::January, Month::May, Month::October].map(|month| Date::from_calendar_date(year, month, 1));
     let missing: Vec<String> = fixed.iter().flatten().filter(|day| !days.contains_key(*day)).map(|day| iso_date(*day)).collect();

@@ -24,10 +24,10 @@ impl Event {
         }
     }
 
-    /// Returns whether the event is a bank's result for a payment line.
+    /// Returns whether the event is a bank's result (paid or returned) for an assistance payment.
     ///
-    /// The payer's own row does not count, because it may be sent again after a return, which makes the return stale. That
-    /// row is recognised by having `sent_at`, or by lacking the bank's return code.
+    /// The paying system's own row does not count, because it may be sent again after a return, which makes the return stale.
+    /// That row is recognised by having `sent_at`, or by lacking the bank's return code.
     pub fn is_bank_answer(&self) -> bool {
         let (record, remarks) = (&self.data.record, &self.data.quality);
         self.dataset_name() == "assistance-payment"
@@ -40,12 +40,14 @@ impl Event {
 }
 
 impl<R> Event<R> {
-    /// Returns the id of the source object that the event is about.
+    /// Returns the id that all versions of this event's source record share, derived from the system, the schema and the record
+    /// key.
     pub fn object_id(&self) -> String {
         object_of(self.id.as_str(), &self.source, &self.object_schema(), &self.subject)
     }
 
-    /// Returns the schema name used in the object id: version 1 if the event's version only widens it.
+    /// Returns the schema name that identifies the record across its versions: `dataschema`, or its version 1 if the event's
+    /// version only widens that.
     pub fn object_schema(&self) -> Cow<'_, str> {
         if self.widens { first_version(&self.dataschema) } else { Cow::Borrowed(self.dataschema.as_str()) }
     }
@@ -60,13 +62,14 @@ impl<R> Event<R> {
         self.source.strip_prefix("/systems/").unwrap_or(&self.source)
     }
 
-    /// Returns the reconciliation account that counts this event: its system, or [`BACKFILL`], because a backfilled record is
-    /// not a change in its system.
+    /// Returns the name under which reconciliation counts this event: its source system, or [`BACKFILL`], because a backfilled
+    /// record is not a change in its system.
     pub fn account(&self) -> &str {
         if self.backfill.is_some() { BACKFILL } else { self.system_name() }
     }
 
-    /// Returns the partner and the agreement that a backfill event is for. An empty agreement means any.
+    /// Returns the partner slug and the agreement id that a backfill event is for, or `None` for other events. An empty
+    /// agreement id means any.
     pub fn backfill_target(&self) -> Option<(&str, &str)> {
         self.backfill.as_deref()?.split_once('/')?.1.split_once('/')
     }
@@ -101,26 +104,27 @@ impl<R> Event<R> {
         if OffsetDateTime::parse(&self.time, &Rfc3339).is_ok() { self.time.clone() } else { clock::rfc3339(self.moment()) }
     }
 
-    /// The day of its [moment](Self::moment), `yyyy-mm-dd`.
+    /// Returns the day of the event's [time](Self::moment) in China, as `yyyy-mm-dd`.
     pub fn day(&self) -> String {
         clock::iso_date(self.moment().date())
     }
 
-    /// Returns the division code as a number. Returns 0 for a delete, which often lacks the division.
+    /// Returns the administrative division code as a number. Returns 0 if it is invalid, and for a delete, which often lacks
+    /// the division.
     pub fn area(&self) -> i64 {
         if self.is_deletion() { 0 } else { self.division.parse().unwrap_or(0) }
     }
 
-    /// Returns whether the event moves its object out of its `previous` [area](Self::area), so that other partners and offices
-    /// may need it. An ancestor of the previous division is only less precise and is not a move.
+    /// Returns whether the event moves its record out of the [division](Self::area) with the code `previous`, so that other
+    /// partners and offices may need it. An ancestor of the previous division is only less precise and is not a move.
     pub fn moves_from(&self, previous: i64) -> bool {
         let area = self.area();
         let level = [10_000_000_000, 100_000_000, 1_000_000, 1_000].into_iter().find(|level| area % level == 0).unwrap_or(1);
         previous != 0 && area != 0 && area / level != previous / level
     }
 
-    /// Returns whether this is a delete in the county that the object has left, given the [area](Self::area) and sequence of
-    /// its stored version.
+    /// Returns whether this is a delete from a county that the record has already left, given the [division code](Self::area)
+    /// and sequence (version number) of its stored version.
     ///
     /// A person who moves is deleted in the old county with the same sequence. A later delete may follow a move that the hub
     /// has not seen, so it counts only if its source keeps counties separate.

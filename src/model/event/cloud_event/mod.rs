@@ -16,7 +16,7 @@ use crate::clock;
 /// Media type of one event in structured mode.
 pub const MEDIA_TYPE: &str = "application/cloudevents+json";
 
-/// What happened to the object: the second half of CloudEvents `type`.
+/// What happened to the record: the second half of CloudEvents `type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Op {
@@ -57,14 +57,14 @@ pub struct Event<R = Value> {
     pub time: String,
     /// `<dataset>/v<major>`.
     pub dataschema: String,
-    /// Whether this schema version only widens version 1 and so shares its object ids. Otherwise each version has separate
-    /// objects.
+    /// Whether this schema version only widens version 1, so that a record keeps its id across both. Otherwise each version has
+    /// separate records.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub widens: bool,
     pub datacontenttype: String,
     /// The twelve-digit administrative division code.
     pub division: String,
-    /// The version of the source object. It increases with every change, and lower values are superseded.
+    /// The version number of the source record. It increases with every change, and lower values are superseded.
     pub sequence: i64,
     pub partitionkey: PartitionKey,
     pub contenthash: ContentHash,

@@ -28,7 +28,7 @@ pub fn attributes_of(body: &[u8]) -> Option<Event> {
     fit.then_some(event)
 }
 
-/// Builds a placeholder event for a message that is not an event, so that it is counted and stored like any other.
+/// Builds a placeholder event for a broker message that is not a valid event, so that it is counted and stored like any other.
 pub fn placeholder_event(body: &[u8]) -> Event {
     let content = ContentHash::of(&Value::String(hex::encode(body)));
     let id = EventId::derive(&"unknown".into(), "message", "", &content, 0);

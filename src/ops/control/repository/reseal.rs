@@ -120,7 +120,7 @@ pub(crate) struct Page {
     pub next: Option<Vec<String>>,
 }
 
-/// Reads the page after the position `last`, or the first page.
+/// Reads the keys and text columns of the next rows of `table`, after the position `last` or from the start.
 pub(crate) async fn page(store: &Store, table: &Table, last: Option<&[String]>) -> Result<Page, Error> {
     // Qualify the columns, or `ORDER BY` would use the selected text cast, which sorts differently from a number.
     let names = table.key.iter().map(|(name, _)| format!("\"{}\".\"{name}\"", table.name)).collect::<Vec<_>>().join(", ");
@@ -159,7 +159,8 @@ pub(crate) async fn page(store: &Store, table: &Table, last: Option<&[String]>) 
     Ok(Page { rows, next })
 }
 
-/// Writes the re-encrypted values, unless they changed meanwhile. Returns their number, or `None` if no old value was found.
+/// Applies `reencrypt` to each text value of `rows` and writes the results, skipping values that changed in the database
+/// meanwhile. Returns the number written, or `None` if no value needed re-encryption.
 pub(crate) async fn rewrite(
     store: &Store,
     table: &Table,
@@ -223,7 +224,7 @@ pub(crate) struct NewSignature<'a> {
     pub signature: String,
 }
 
-/// Returns all rows of a signed table.
+/// Returns all signed heads or checkpoints of the audit ledger's hash chains, depending on `table`.
 pub(crate) async fn signed_heads(store: &Store, table: SignedTable) -> Result<Vec<SignedHead>, Error> {
     let table = table.name();
     let rows = store.read(&format!("SELECT chain, seq, hash, signature FROM {table}"), &[]).await?;
@@ -233,7 +234,8 @@ pub(crate) async fn signed_heads(store: &Store, table: SignedTable) -> Result<Ve
         .collect())
 }
 
-/// Replaces signatures, unless they changed meanwhile. Returns how many were replaced.
+/// Replaces the signatures of audit ledger heads or checkpoints, except those that changed meanwhile. Returns how many were
+/// replaced.
 pub(crate) async fn replace_signatures(store: &Store, table: SignedTable, changes: &[NewSignature<'_>]) -> Result<u64, Error> {
     let table = table.name();
     let sql = format!(

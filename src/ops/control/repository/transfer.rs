@@ -26,7 +26,7 @@ pub(crate) async fn sqlite_tables(tx: &mut Tx) -> Result<Vec<String>, Error> {
     Ok(tx.read(TABLES, &[]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the last hash of each ledger chain that has entries.
+/// Returns the last hash of each non-empty hash chain of the audit ledger, by chain name.
 pub(crate) async fn ledger_hashes(tx: &mut Tx) -> Result<BTreeMap<String, String>, Error> {
     let rows = tx.read("SELECT chain, hash FROM ledger_head WHERE seq > 0", &[]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
@@ -53,7 +53,7 @@ pub(crate) async fn analyze(tx: &mut Tx, table: &str) -> Result<(), Error> {
     tx.execute(&format!("ANALYZE {table}"), &[]).await.map(drop)
 }
 
-/// Copies all rows of a table in batches, and returns their number.
+/// Copies all rows of a table from SQLite (`old`) to PostgreSQL (`new`) in batches, and returns their number.
 pub(crate) async fn copy_rows(old: &mut Tx, new: &mut Tx, table: &str) -> Result<u64, Error> {
     let columns: Vec<(String, bool)> =
         new.read(COLUMNS, &[table.into()]).await?.iter().map(|row| (row.text(0), row.text(1) == "bigint")).collect();
@@ -74,8 +74,8 @@ pub(crate) async fn copy_rows(old: &mut Tx, new: &mut Tx, table: &str) -> Result
     Ok(moved)
 }
 
-/// Builds the query for the next batch after rowid `$1`, with at least one row. It returns the last rowid, the row count and
-/// the rows as JSON.
+/// Builds the SQLite query for the next batch of rows after rowid `$1`: at least one row, and up to about `bytes` of text. The
+/// query returns the last rowid, the row count and the rows as JSON. In `columns`, `true` marks a number.
 fn next_rows(table: &str, names: &str, columns: &[(String, bool)], bytes: i64) -> String {
     // Measure only text columns, whose lengths are in the row header. For a number, SQLite would read all text before it.
     let texts = columns.iter().filter(|(_, number)| !number);

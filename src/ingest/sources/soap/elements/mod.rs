@@ -51,7 +51,8 @@ impl ElementRowParser {
         Ok(document)
     }
 
-    /// Classifies a response without rows by its `body`: either an empty page, or a null, which may also be a failure.
+    /// Classifies a SOAP response without rows by its `body`: as an empty page, or as blank if the list is null, which may also
+    /// be a failure.
     ///
     /// # Errors
     /// Something else is found in place of the rows.
@@ -89,8 +90,8 @@ impl ElementRowParser {
         })
     }
 
-    /// Follows the list path as far as it exists. Returns the depth reached, the last element, and whether any inline schema
-    /// declares the row's table.
+    /// Follows the path to the rows' parent element down from the SOAP `body`, as far as it exists. Returns the depth reached,
+    /// the last element found, and `false` if an inline .NET schema does not declare the rows' table.
     fn descend<'a>(&self, body: &'a Value) -> (usize, &'a Value, bool) {
         let (mut depth, mut element, mut is_declared) = (0, body, true);
         for name in &self.list {
@@ -156,7 +157,7 @@ fn count_named(value: &Value, field: &str) -> usize {
     count(value, &|key, _| key == name)
 }
 
-/// Counts the members at any depth that satisfy `fits`.
+/// Counts the JSON object members, at any depth, whose name and value satisfy `fits`.
 fn count(value: &Value, fits: &dyn Fn(&str, &Value) -> bool) -> usize {
     match value {
         Value::Object(members) => members.iter().map(|(key, value)| usize::from(fits(key, value)) + count(value, fits)).sum(),

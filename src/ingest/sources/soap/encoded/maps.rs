@@ -25,7 +25,8 @@ pub fn entry_to_element(entry: &str) -> Option<String> {
     Some(format!("<{name}{value}</{name}>"))
 }
 
-/// Converts a key into an XML name, escaping invalid characters as .NET does: `Pay_x0020_Date`.
+/// Converts a map key into an XML name, escaping invalid characters as .NET does: `Pay_x0020_Date`. Returns `None` if the name
+/// is empty or too long.
 fn name_of(key: &str) -> Option<String> {
     let written = |(at, c): (usize, char)| {
         let fits = c.is_alphabetic() || c == '_' || (at > 0 && (c.is_ascii_digit() || matches!(c, '-' | '.')));

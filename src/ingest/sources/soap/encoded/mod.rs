@@ -168,7 +168,7 @@ impl LiteralWriter<'_> {
         if content.is_empty() { Ok(()) } else { self.copy(content) }
     }
 
-    /// Writes an end tag. A map entry is now complete with its references resolved, and is rewritten as a named element.
+    /// Writes an end tag. If it closes an entry of a SOAP-encoded map, rewrites that entry as an element named after its key.
     fn end(&mut self, name: &str) {
         self.text.extend(["</", name, ">"]);
         if let Some(OpenElement { from, .. }) = self.open.pop()
@@ -183,8 +183,8 @@ impl LiteralWriter<'_> {
         own_id(start).filter(|id| self.targets.contains_key(id))
     }
 
-    /// Formats the attributes that are data. Ids are dropped, because they vary with a row's position and would make it seem
-    /// changed.
+    /// Formats an element's attributes for output, without namespace declarations and SOAP encoding attributes. Reference ids
+    /// are dropped too, because they vary with a row's position and would make it seem changed.
     fn attributes(&self, start: &BytesStart<'_>) -> String {
         let mut text = String::new();
         for attr in start.attributes().with_checks(false) {

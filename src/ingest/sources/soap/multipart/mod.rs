@@ -90,13 +90,14 @@ fn lines(bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
     bytes.split_inclusive(|byte| *byte == b'\n')
 }
 
-/// Returns the rest of the line if it is a boundary line.
+/// Returns the bytes after the delimiter if `line` is a MIME boundary line, or `None` for any other line.
 fn after_boundary<'a>(line: &'a [u8], boundary: &[u8]) -> Option<&'a [u8]> {
     let rest = line.strip_prefix(b"--")?.strip_prefix(boundary)?;
     (rest.starts_with(b"--") || rest.trim_ascii().is_empty()).then_some(rest)
 }
 
-/// Decodes quoted-printable: `=41` is a byte, and `=` at the end of a line is a soft line break.
+/// Decodes quoted-printable: `=41` is a byte, and `=` at the end of a line is a soft line break. Returns `None` for an invalid
+/// escape.
 fn decode_quoted_printable(body: &[u8]) -> Option<Vec<u8>> {
     let mut pieces = body.strip_suffix(b"=").unwrap_or(body).split(|byte| *byte == b'=');
     let mut bytes = pieces.next()?.to_vec();
@@ -133,7 +134,8 @@ fn split<'a>(bytes: &'a [u8], boundary: &[u8]) -> Result<Vec<Part<'a>>, Fault> {
     Err(incomplete_error("the multipart response ends without its closing boundary"))
 }
 
-/// Inlines the attachments as base64. Malformed XML is left unchanged, for the row decoder to reject.
+/// Replaces each `xop:Include` in the envelope `text` with its attachment in base64. `named` holds the MIME parts by content
+/// id. Malformed XML is left unchanged, for the row decoder to reject.
 fn with_attachments(text: &str, named: &HashMap<String, &Part<'_>>) -> Result<String, Fault> {
     let (mut reader, text) = parser(text);
     let (mut output, mut copied) = (String::new(), 0);
@@ -166,7 +168,8 @@ fn with_attachments(text: &str, named: &HashMap<String, &Part<'_>>) -> Result<St
     if output.len() > BODY_LIMIT { Err(too_large()) } else { Ok(output) }
 }
 
-/// Returns a parameter of a content type. A quoted value may contain another type with its own parameters.
+/// Returns the value of the parameter `name`, such as `charset`, in a `Content-Type` header. A quoted value may contain another
+/// type with its own parameters.
 fn parameter<'a>(content_type: &'a str, name: &str) -> Option<&'a str> {
     let (mut is_quoted, mut is_escaped) = (false, false);
     let ends = |c: char| {

@@ -27,7 +27,8 @@ pub(super) fn to_utf8<'a>(content_type: &str, bytes: &'a [u8]) -> Result<Cow<'a,
     Ok(Cow::Owned(xml::as_text(rest, Charset::Gb18030)?.into_owned().into_bytes()))
 }
 
-/// Returns the charset named in the XML declaration, and the bytes after the declaration.
+/// Returns the charset named in the XML declaration, if any, and the bytes after the declaration. Returns `None` if there is no
+/// declaration.
 fn declaration(bytes: &[u8]) -> Option<(Option<&str>, &[u8])> {
     let rest = bytes.trim_ascii_start().strip_prefix(b"<?xml")?;
     let end = memchr::memmem::find(rest, b"?>")?;

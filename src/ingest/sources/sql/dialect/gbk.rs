@@ -17,16 +17,16 @@ pub fn read(dialect: Dialect, text: &str) -> String {
     decoded.unwrap_or_else(|| NOT_UTF8.to_string())
 }
 
-/// Returns the charset and collation of a MySQL column that is declared `gbk` or `gb2312`. The catalog query appends the
-/// collation to the type.
+/// Returns the charset and collation if `kind` is the type of a MySQL column declared `gbk` or `gb2312`, or else `None`. The
+/// catalog query appends the collation to the type.
 pub fn collation(dialect: Dialect, kind: &str) -> Option<(&str, &str)> {
     let (_, collation) = kind.split_once(' ').filter(|_| matches!(dialect, Dialect::MySql | Dialect::OldMySql))?;
     let (charset, _) = collation.split_once('_')?;
     matches!(charset, "gbk" | "gb2312").then_some((charset, collation))
 }
 
-/// Encodes a string as hexadecimal GBK for comparison with such a column. If GBK cannot represent it, returns a value that
-/// `UNHEX` turns into NULL, so that it matches nothing.
+/// Encodes a string as hexadecimal GBK, for comparison with a MySQL `gbk` or `gb2312` column. If GBK cannot represent it,
+/// returns a value that `UNHEX` turns into NULL, so that it matches nothing.
 pub fn argument(text: &str) -> String {
     let (bytes, ..) = GB18030.encode(text);
     // GB 18030 needs four bytes for the characters that GBK lacks.

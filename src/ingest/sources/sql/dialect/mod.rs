@@ -105,8 +105,8 @@ impl Dialect {
         }
     }
 
-    /// Returns the query for the highest transaction id or row version up to which no more rows can be committed, as a
-    /// decimal string.
+    /// Returns the query for the highest transaction id or row version up to which no more rows can be committed, as a decimal
+    /// string. Returns `None` if the database cannot report it.
     pub fn committed_counter_sql(self) -> Option<&'static str> {
         match self {
             Self::Postgres | Self::Kingbase => Some("SELECT CAST(txid_snapshot_xmin(txid_current_snapshot()) - 1 AS TEXT)"),
@@ -126,8 +126,8 @@ fn is_number(kind: &str) -> bool {
     matches!(kind, "number" | "float" | "binary_float" | "binary_double")
 }
 
-/// Returns whether a MySQL type is read as hexadecimal. This includes geometry, which MariaDB cannot cast to text and for
-/// which no text function exists in all versions.
+/// Returns whether values of the MySQL column type `kind` are read as hexadecimal. This includes geometry, which MariaDB cannot
+/// cast to text and for which no text function exists in all versions.
 fn is_bytes(kind: &str) -> bool {
     ["blob", "binary", "point", "linestring", "polygon", "geom"].iter().any(|part| kind.contains(part))
 }

@@ -4,7 +4,7 @@ use super::{Dialect, HIDDEN_CITEXT, gbk, is_bytes, is_number};
 use crate::watermark::{self, WatermarkFormat};
 
 impl Dialect {
-    /// Returns the SQL expression that casts a string parameter to the column's type, so that comparisons use the column's
+    /// Returns the SQL expression that casts a string parameter to the column type `kind`, so that comparisons use the column's
     /// order and index.
     pub fn cast_parameter(self, parameter: &str, kind: &str) -> String {
         let kind = kind.to_ascii_lowercase();
@@ -40,19 +40,20 @@ impl Dialect {
         }
     }
 
-    /// Returns whether a type is binary: read as hexadecimal, but joined with strings byte by byte.
+    /// Returns whether `kind` is a binary column type of MySQL or SQL Server: read as hexadecimal, but joined with strings byte
+    /// by byte.
     pub fn is_binary(self, kind: &str) -> bool {
         matches!(self, Self::MySql | Self::OldMySql | Self::Mssql) && is_bytes(&kind.to_ascii_lowercase())
     }
 
-    /// Returns a binary literal for SQL Server, which cannot convert hexadecimal strings before 2008. Only hex digits enter
-    /// the statement.
+    /// Returns `value` as a `0x…` literal if `kind` is a binary column type of SQL Server, which cannot convert hexadecimal
+    /// strings before 2008. Otherwise returns `None`. Only hex digits enter the SQL.
     pub fn binary_literal(self, kind: &str, value: &str) -> Option<String> {
         (self == Self::Mssql && self.is_binary(kind)).then(|| format!("0x{}", hex_digits(value.trim_start_matches("0x"))))
     }
 
-    /// Casts a parameter so that it matches a `CHAR` column of any width. Oracle ignores trailing blanks only if both sides
-    /// are `CHAR`.
+    /// On Oracle, casts a parameter so that it matches a `CHAR` or `NCHAR` column (type `kind`) of any width. Oracle ignores
+    /// trailing blanks only if both sides are `CHAR`. Other parameters are returned unchanged.
     pub fn blank_padded(self, parameter: String, kind: &str) -> String {
         match (self, kind.to_ascii_lowercase().as_str()) {
             (Self::Oracle, "char") => format!("CAST({parameter} AS CHAR(2000))"),
@@ -61,7 +62,7 @@ impl Dialect {
         }
     }
 
-    /// Formats a value as the string that the expression from [`Dialect::cast_parameter`] expects.
+    /// Formats a value as the string that the expression from [`Dialect::cast_parameter`] expects for a column of type `kind`.
     pub fn format_argument(self, kind: &str, value: &str) -> String {
         let argument = match (self, kind.to_ascii_lowercase().as_str()) {
             (_, kind) if gbk::collation(self, kind).is_some() => Some(gbk::argument(value)),

@@ -13,7 +13,7 @@ impl Dialect {
         if self == Self::Sqlite { format!("{TABLE_ALIAS}.{name}") } else { name }
     }
 
-    /// Returns the expression that selects a column as a string.
+    /// Returns the SQL expression that selects `column`, whose type is `kind`, as a string.
     pub fn as_text(self, column: &str, kind: &str) -> String {
         let name = self.column_ref(column);
         let kind = kind.to_ascii_lowercase();
@@ -48,7 +48,7 @@ impl Dialect {
         }
     }
 
-    /// Returns whether values of a type may need [`Self::normalize_value`] or [`Self::empty_is_null`].
+    /// Returns whether values read from a column of type `kind` may need [`Self::normalize_value`] or [`Self::empty_is_null`].
     pub fn needs_normalizing(self, kind: &str) -> bool {
         match self {
             Self::Oracle => true,
@@ -58,8 +58,8 @@ impl Dialect {
         }
     }
 
-    /// Normalizes a value where SQL cannot: writes floats with the fewest digits that round-trip, and restores Oracle's
-    /// leading zero.
+    /// Normalizes a value read from a column of type `kind` where SQL cannot: writes floats with the fewest digits that
+    /// round-trip, and restores the leading zero that Oracle omits.
     pub fn normalize_value(self, kind: &str, text: String) -> String {
         let kind = kind.to_ascii_lowercase();
         match self {
@@ -88,7 +88,8 @@ impl Dialect {
     }
 }
 
-/// Returns the shortest form of a float, keeping the notation that PostgreSQL chose: `1e+20` or a plain number.
+/// Returns the shortest form of a float, keeping the notation that PostgreSQL chose: `1e+20` or a plain number. `shortest`
+/// parses the text and returns its plain and scientific forms.
 fn shortest_float(text: String, shortest: impl Fn(&str) -> Option<(String, String)>) -> String {
     let Some((plain, scientific)) = shortest(&text).filter(|(plain, _)| plain.contains(|c: char| c.is_ascii_digit())) else {
         return text;

@@ -5,7 +5,8 @@ use sqlx::{Decode, Row, Sqlite, TypeInfo, ValueRef, sqlite::SqliteRow};
 use crate::sql::driver::NOT_UTF8_TEXT;
 use mapping::data::PackedStrings;
 
-/// Converts each value according to its own storage class. SQLite can store numbers, blobs and invalid UTF-8 in text columns.
+/// Converts the first `columns` values of an SQLite row to strings, each according to its own storage class. SQLite can store
+/// numbers, blobs and invalid UTF-8 in text columns.
 pub(super) fn texts(row: &SqliteRow, columns: usize) -> Result<PackedStrings, sqlx::Error> {
     let mut texts = PackedStrings::with_capacity(columns, 16 * columns);
     for column in 0..columns {

@@ -116,7 +116,7 @@ fn missing() -> Error {
 
 #[cfg(feature = "odbc")]
 impl Odbc {
-    /// Runs a query whose columns are read as text.
+    /// Runs a query, and reads its `columns` columns as text.
     pub async fn fetch(&self, query: Query, columns: usize) -> Result<QueryResult, Error> {
         self.call_with_backoff(worker::Work::Query(query, columns)).await
     }
@@ -126,7 +126,8 @@ impl Odbc {
         Ok(self.call_with_backoff(worker::Work::Name).await?.value().unwrap_or_default().to_owned())
     }
 
-    /// Lists (column, type, table) for the matching table, using the driver's catalog function.
+    /// Returns a row of (column name, type, table name) for each column of `table`, from the driver's catalog function. Tries
+    /// the name as given, in upper case and in lower case. Empty if no table matches.
     pub async fn columns(&self, table: &str, schema: Option<&str>) -> Result<Vec<PackedStrings>, Error> {
         // The driver compares names exactly.
         for name in [table.to_owned(), table.to_uppercase(), table.to_lowercase()] {
@@ -139,7 +140,7 @@ impl Odbc {
         Ok(Vec::new())
     }
 
-    /// Runs a call under the account's login backoff, because any call may have to log in first.
+    /// Runs `work` on the ODBC worker thread under the account's login backoff, because any call may have to log in first.
     async fn call_with_backoff(&self, work: worker::Work) -> Result<QueryResult, Error> {
         self.account.log_in(Box::pin(self.call(work))).await
     }

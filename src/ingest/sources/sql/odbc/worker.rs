@@ -145,8 +145,9 @@ fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Re
     slot.as_ref().ok_or_else(|| unreachable("no connection".to_owned()))
 }
 
-/// Returns whether a failed session statement can be ignored. A server that rejects `NLS_SORT` has no language-specific sort
-/// order. After a timeout or connection error it may still be Oracle and have one.
+/// Returns whether the failure of a session setup statement can be ignored. That is so only if the server itself rejected
+/// `NLS_SORT`, and thus has no language-specific sort order. After a timeout or connection error it may still be Oracle and
+/// have one.
 fn is_ignorable_failure(statement: &str, error: &odbc_api::Error) -> bool {
     let is_server_reply = |state: &str| !["08", "HYT", "HY008"].iter().any(|class| state.starts_with(class));
     statement == catalogue::SORT_BY_BYTES && state(error).is_some_and(|(state, _)| is_server_reply(&state))
@@ -196,7 +197,8 @@ fn fetch(connection: &Connection<'_>, query: &Query, columns: usize) -> Result<Q
     Ok(result)
 }
 
-/// Reads one value as a string. Reading stops beyond the row size limit, and the row is later rejected as too long.
+/// Reads the value in `column` (1-based) as a string, or `None` for NULL. Reading stops beyond the row size limit, and the row
+/// is later rejected as too long.
 fn cell(row: &mut CursorRow<'_>, column: u16) -> Result<Option<String>, Error> {
     let mut units: Vec<u16> = Vec::new();
     loop {

@@ -48,8 +48,8 @@ impl ConditionBuilder {
         format!("{name} {op} CASE {bytes} {number} ELSE {parameter} END")
     }
 
-    /// Builds a comparison by declaration order, which is how an enum is sorted. The label's position is taken from a row
-    /// that has it.
+    /// Builds `column op label` for an enum column, comparing by declaration order, which is how an enum is sorted. The label's
+    /// position is taken from a row that has it.
     ///
     /// If no row has the label any more, it counts as lower than all labels, so that rows are read again rather than skipped.
     fn compare_enum(&mut self, table: &Table, column: &str, op: &str, label: &str) -> String {
@@ -64,8 +64,8 @@ impl ConditionBuilder {
 
     /// Builds `column >= value` in a form that can seek in the column's index.
     ///
-    /// An untyped SQLite column needs a bound that is constant across rows. It is the number while such numbers remain, and
-    /// otherwise the string, which sorts after all numbers.
+    /// An untyped SQLite column needs a bound that is constant across rows. That bound is `value` as a number while numbers at
+    /// or above it remain, and otherwise `value` as a string, which sorts after all numbers.
     pub(super) fn at_least(&mut self, table: &Table, column: &str, value: &str) -> String {
         let exact = self.compare(table, column, ">=", value);
         if !table.is_untyped(column) {
@@ -76,7 +76,8 @@ impl ConditionBuilder {
         format!("{exact} AND {name} >= CASE WHEN {} AND {numbers_remain} THEN {bound} + 0 ELSE {bound} END", is_number(&bound))
     }
 
-    /// Builds the keyset condition for rows after a non-NULL `value` and the values of the following columns.
+    /// Builds the keyset pagination condition for the rows that sort after a given row. That row has the non-NULL `value` in
+    /// `column`, and `others` holds the remaining sort columns and its values in them.
     pub(super) fn after(&mut self, table: &Table, column: &str, value: &str, others: (&[String], &[String])) -> String {
         // The first condition is redundant, but lets the database use the index.
         let lower_bound = self.at_least(table, column, value);
@@ -84,7 +85,8 @@ impl ConditionBuilder {
         format!("{lower_bound} AND {}", later(self, table, greater, column, value, others))
     }
 
-    /// Builds the keyset condition for rows after a key whose values may be NULL. Returns `None` if there are no values.
+    /// Builds the keyset pagination condition for the rows whose `key` columns sort after the values `after`, which may be
+    /// NULL. Returns `None` if `after` is empty.
     pub(super) fn after_key(&mut self, table: &Table, key: &[String], after: &[String]) -> Option<String> {
         let ([column, columns @ ..], [value, values @ ..]) = (key, after) else { return None };
         let greater = self.sorts_after(table, column, value);

@@ -44,7 +44,8 @@ static PROXIES: LazyLock<String> = LazyLock::new(|| {
 pub struct AuthHeader(HeaderName, HeaderValue);
 
 impl AuthHeader {
-    /// Creates `Authorization: Bearer <token>`, or the bare token under another header.
+    /// Creates `Authorization: Bearer <token>`. The token is sent as it is if `header` names another header, or if it contains
+    /// a space.
     pub fn new(header: Option<&str>, token: &str) -> Result<Self, Fault> {
         let name = header.unwrap_or("authorization").to_ascii_lowercase();
         let text = if name == "authorization" && !token.contains(' ') { format!("Bearer {token}") } else { token.to_owned() };
@@ -130,7 +131,8 @@ impl RetryingClient {
         Ok(Self { http, system: system.to_owned() })
     }
 
-    /// Sends the request up to five times. Fails at once while the server's `Retry-After` for this path is in effect.
+    /// Sends the request, with up to five attempts and exponential backoff, and parses the response with `read`. Fails at once
+    /// while the server's `Retry-After` for this path is in effect.
     pub async fn send_with_retries<T>(
         &self,
         request: &HttpRequest<'_>,
@@ -163,8 +165,8 @@ impl RetryingClient {
         }
     }
 
-    /// Returns the key to which a `Retry-After` applies. It includes the path or operation, so that one paused endpoint does
-    /// not block the others.
+    /// Returns the key under which a `Retry-After` pause for this request is stored: the source system, the server, and the
+    /// path or SOAP operation. One paused endpoint thus does not block the others.
     fn pause_key(&self, request: &HttpRequest<'_>) -> String {
         format!("{} {} {}", self.system, request.url.origin().ascii_serialization(), request.shown)
     }
@@ -203,10 +205,10 @@ impl RetryingClient {
         }
     }
 
-    /// Sends the request once. A rejected proxy login is `Refused`, and is subject to login backoff.
+    /// Sends the request once. A rejected proxy login gives a `Refused` error, and is subject to login backoff.
     ///
-    /// The backoff is per server, because some are reached without the proxy. It is also per system, so that none waits for
-    /// another's first response.
+    /// The backoff is per server, because some are reached without the proxy. It is also per source system, so that no system
+    /// waits for another's first response.
     async fn send(&self, http_request: &HttpRequest<'_>, token: Option<&AuthHeader>) -> Result<reqwest::Response, Error> {
         let (server, request) = (http_request.url.origin().ascii_serialization(), self.request(http_request, token));
         let login = async move {

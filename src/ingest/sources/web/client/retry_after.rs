@@ -20,7 +20,8 @@ const MAX_BLOCK: Duration = Duration::from_secs(3600);
 /// reread attempt.
 static BLOCKED_PATHS: Mutex<BTreeMap<String, (Instant, Duration)>> = Mutex::new(BTreeMap::new());
 
-/// Returns the pause before the next attempt, and deducts it from `budget`.
+/// Returns how long to wait for the server's `Retry-After` of `requested`, and deducts that from the request's waiting
+/// `budget`. A pause beyond the budget is limited to one minute.
 pub fn take_pause(requested: Duration, budget: &mut Duration) -> Duration {
     let pause = if requested <= *budget { requested } else { requested.min(FALLBACK_PAUSE) };
     *budget = budget.saturating_sub(pause);
@@ -31,7 +32,8 @@ pub fn block_path(path: String, requested: Duration) {
     BLOCKED_PATHS.lock().unwrap_or_else(PoisonError::into_inner).insert(path, (Instant::now(), requested.min(MAX_BLOCK)));
 }
 
-/// Returns how long a path remains blocked. An operator's request to poll the system unblocks it.
+/// Returns how long an API path remains blocked by a `Retry-After`, or `None` if it is not blocked. An operator's request to
+/// poll the source system unblocks it.
 pub fn remaining_block(path: &str) -> Option<Duration> {
     let mut blocked = BLOCKED_PATHS.lock().unwrap_or_else(PoisonError::into_inner);
     let (since, pause) = *blocked.get(path)?;

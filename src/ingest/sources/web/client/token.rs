@@ -186,8 +186,8 @@ fn read(status: u16, _headers: &HeaderMap, bytes: Option<Vec<u8>>) -> ResponseOu
     }
 }
 
-/// Parses `expires_in` into whole seconds, at most a day. An invalid value such as -1 for "never" gives the default. A token
-/// that expires sooner is rejected and then fetched again.
+/// Parses an OAuth response's `expires_in` into whole seconds, at most a day. An invalid value, such as -1 for "never", gives
+/// the default lifetime. A token that expires sooner is rejected and then fetched again.
 fn token_ttl_secs(expires_in: &Value) -> u64 {
     let text = expires_in.as_str().map_or_else(|| expires_in.to_string(), str::to_owned);
     text.trim().split('.').next().and_then(|whole| whole.parse::<u64>().ok()).map_or(DEFAULT_TTL_SECS, |ttl| ttl.min(86_400))

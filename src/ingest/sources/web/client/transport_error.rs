@@ -15,8 +15,8 @@ pub const PROXY_LOGIN: &str =
 
 const NOT_TRUSTED: &str = "the certificate of the server is not trusted";
 
-/// Checks a server's TLS certificate, and returns an error if a source would reject it. It sends `HEAD /` without credentials
-/// or a proxy.
+/// Returns an error if the TLS certificate of the server at the URL `address` is not trusted. Any other outcome gives `None`.
+/// It sends `HEAD /` without credentials or a proxy.
 pub async fn check_certificate(address: &str) -> Option<Fault> {
     let server = Url::parse(address).ok().filter(|url| url.scheme() == "https")?.origin().ascii_serialization();
     let client = reqwest::Client::builder().redirect(Policy::none()).no_proxy().timeout(Duration::from_secs(5)).build().ok()?;
@@ -24,8 +24,8 @@ pub async fn check_certificate(address: &str) -> Option<Fault> {
     Some(explain_error(&error)).filter(|fault| fault.message == NOT_TRUSTED)
 }
 
-/// Converts a transport error, naming a proxy or certificate as the cause where possible, so that the operator does not
-/// investigate a healthy server.
+/// Converts an HTTP transport error into an error for the operator. It names a proxy or certificate as the cause where
+/// possible, so that the operator does not investigate a healthy server.
 pub fn explain_error(error: &(dyn Error + 'static)) -> Fault {
     let mut cause = Some(error);
     while let Some(inner) = cause {
@@ -37,7 +37,8 @@ pub fn explain_error(error: &(dyn Error + 'static)) -> Fault {
     Fault::new(UNREACHABLE, "the server did not respond")
 }
 
-/// Recognizes certificate and proxy errors by their message, because their types are private to the libraries.
+/// Returns a description and a hint if `message` is a known certificate or proxy error. It matches the text, because the error
+/// types are private to the libraries.
 fn match_known_error(message: &str) -> Option<(&'static str, &'static str)> {
     if multi_host::certificate_rejection(message).is_some() {
         let hint = "check its validity dates and that `subjectAltName` includes the host. Add its CA, or that of a \

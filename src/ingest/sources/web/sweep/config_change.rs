@@ -7,8 +7,8 @@ use super::{PageFetcher, Sweep, SweepPosition};
 use crate::{Position, window::fingerprint};
 
 impl<P: PageFetcher> Sweep<P> {
-    /// Decodes a position, and resets it if it was stored under different options. A position without a fingerprint is
-    /// accepted as it is.
+    /// Decodes a stored polling position, and resets it if it was saved under different list or paging options. A position
+    /// without a fingerprint of the options is accepted as it is.
     pub(super) fn decode_position(&self, position: &Position) -> SweepPosition {
         let (plan, stored) = (&self.plan, serde_json::from_value::<SweepPosition>(position.0.clone()).unwrap_or_default());
         let list = fingerprint(&plan.shown, &(&plan.updated, &plan.start, plan.first_page, &plan.query_options));

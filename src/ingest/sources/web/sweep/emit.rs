@@ -25,20 +25,21 @@ impl<P: PageFetcher> Sweep<P> {
         }
     }
 
-    /// Returns the time from which to reread for a row that reverted to earlier content. Returns `None` for counters, because
-    /// pages are reread only by time.
+    /// Returns the time from which to reread because the row `item` reverted to earlier content: its change time minus the
+    /// overlap. Returns `None` for counter watermarks, because pages are reread only by time.
     fn reread_since(&self, item: &FetchedRow) -> Option<String> {
         let at = item.units.filter(|_| !self.plan.kind.is_some_and(WatermarkFormat::is_counter))?;
         WatermarkFormat::Timestamp.format_units(at.saturating_sub(self.plan.overlap), "")
     }
 
-    /// Returns whether a time is more than a day ahead, and so a mistake. As the high-water mark it would tie later polls to
-    /// the hub's clock, and hide the rows of a server whose clock is behind.
+    /// Returns whether a change time (Unix milliseconds) is more than a day ahead, and so a mistake. As the high-water mark it
+    /// would tie later polls to the hub's clock, and hide the rows of a server whose clock is behind.
     pub(super) fn is_far_ahead(&self, units: i64) -> bool {
         !self.plan.kind.is_some_and(WatermarkFormat::is_counter) && units > clock::millis() + clock::DAY_MS
     }
 
-    /// Emits up to `max` new or changed rows of the run as a batch, and advances the position.
+    /// Moves up to `max` new or changed rows from `run`, a group of fetched pages, into a batch, and advances the polling
+    /// position past them.
     pub(super) fn emit(&mut self, run: &mut PageRun, max: usize) -> Batch {
         let has_gaps = run.at.unsettled || run.at.hides_rows;
         let load = self.plan.loads.as_ref().map(|loads| Load { has_gaps, ..loads.changes() });
@@ -91,7 +92,8 @@ impl<P: PageFetcher> Sweep<P> {
         batch
     }
 
-    /// Advances the position after a fully emitted run, to the next pages or to the next sweep.
+    /// Advances the polling position once all rows of a group of pages are emitted: to the page `next`, or for `None` to the
+    /// start of the next poll.
     fn advance_position(&self, position: &mut SweepPosition, window: &mut DedupWindow, next: Option<PageRef>) {
         let ended = next.is_none();
         (position.page, position.cursor) = match next {

@@ -8,10 +8,10 @@ use errors::Fault;
 use formats::jsonfile;
 
 impl<P: PageFetcher> Sweep<P> {
-    /// Fetches a run of pages under the account's login backoff.
+    /// Fetches the group of pages at `position` under the account's login backoff.
     ///
-    /// After one successful page, a rejection counts as a login failure only if it says so, because it may mean "no more
-    /// rows". If the password changed just then, the next run fails at its first page.
+    /// After one successful page, a rejection counts as a login failure only if it says so, because it may mean "no more rows".
+    /// If the password changed just then, the next group fails at its first page.
     pub(super) async fn log_in_and_fetch(&self, position: &SweepPosition) -> Result<PageRun, Error> {
         let fetching = Box::pin(self.fetch(position));
         let Some(account) = &self.account else { return fetching.await };
@@ -27,7 +27,7 @@ impl<P: PageFetcher> Sweep<P> {
         account.log_in(Box::pin(login)).await?
     }
 
-    /// Returns the first page of the run at this position.
+    /// Returns the page number or cursor with which reading starts at this polling position.
     pub(super) fn first_page_of(&self, position: &SweepPosition) -> PageRef {
         match self.plan.cursor {
             true => PageRef::Cursor(position.cursor.clone()),
@@ -35,8 +35,8 @@ impl<P: PageFetcher> Sweep<P> {
         }
     }
 
-    /// Requests one page, and retries once if it is unreadable or has disappeared. The response may have been truncated or
-    /// come from a gateway.
+    /// Requests one page, and retries once if it is unreadable or if a page that just existed is reported as past the end. The
+    /// response may have been truncated or come from a gateway.
     pub(super) async fn page(&self, position: &SweepPosition, page_ref: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
         let since = position.since.as_deref().or(self.plan.start.as_deref());
         // A later run starts with a page that existed a moment ago.
@@ -56,8 +56,8 @@ impl<P: PageFetcher> Sweep<P> {
         Ok(page)
     }
 
-    /// Returns the pages that never had a list and cannot be the end, because a later page had one or earlier pages indicated
-    /// more rows.
+    /// Returns the numbers of the pages that never had a row list and cannot be the end, because a later page had a list or
+    /// earlier pages indicated more rows.
     pub(super) fn missing_pages(&self, position: &SweepPosition, pass: &PassResult) -> Vec<u64> {
         // After an unreadable page the sweep is repeated anyway.
         if pass.has_unreadable {
@@ -76,7 +76,7 @@ impl<P: PageFetcher> Sweep<P> {
         }
     }
 
-    /// Reports a page that has null for its list as a failure.
+    /// Adds an error to `pass` for a page that has null in place of its row list.
     pub(super) fn report_null_page(&self, pass: &mut PassResult, page_ref: &PageRef) {
         let fault = Fault::new(jsonfile::SHAPE, "the page has no row list, and nothing indicates that it is past the last page");
         let fault = fault.at_pointer(self.plan.pointer.clone().unwrap_or_default()).expected("a list, even if it is empty");
@@ -85,9 +85,10 @@ impl<P: PageFetcher> Sweep<P> {
         self.report_unreadable_page(pass, page_ref, vec![fault.hint(hint)]);
     }
 
-    /// Returns whether the next poll will request the same range again, so that a wrongly detected end loses nothing.
+    /// Returns whether the next poll will request the same time range again, so that wrongly taking a page for the last loses
+    /// no rows.
     ///
-    /// This is never true for full loads and other one-off reads, which start at a position without a window.
+    /// This is never true for full loads and other one-off reads, whose position has no deduplication window.
     pub(super) fn will_repeat_range(&self, position: &SweepPosition, pass: &PassResult) -> bool {
         let follows_a_sweep = position.began.is_none() && !position.window.is_null();
         let since = position.since.as_deref().and_then(|since| self.plan.kind_of(since).parse_units(since));
@@ -96,8 +97,9 @@ impl<P: PageFetcher> Sweep<P> {
         follows_a_sweep && (pass.pages == 0 || !moves)
     }
 
-    /// Confirms the end of cursor paging, which has no second pass. A response without rows or a cursor is the end if it
-    /// repeats after the first page has shown that the server is available.
+    /// Checks a cursor page that had neither rows nor a next cursor, and returns the page to use instead. The blank response
+    /// counts as the end if it repeats after the first page has shown that the server is available. Cursor paging has no second
+    /// pass to confirm it.
     async fn confirm_end(&self, since: Option<&str>, page_ref: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
         let is_unavailable = |page: &Page| is_blank(page) || matches!(page, Page::Unreadable(_));
         let mut first = self.pages.page(since, &PageRef::Cursor(None)).await?;

@@ -56,7 +56,7 @@ const MAX_PASSES: usize = 4;
 /// Maximum number of restarts of a run after its cursor expired.
 const MAX_RESTARTS: usize = 3;
 
-/// The stored position of a sweep.
+/// The stored position of a sweep (one poll over all pages of an API).
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 struct SweepPosition {
@@ -172,8 +172,8 @@ impl<P: PageFetcher> Sweep<P> {
         Self { plan, pages, account: None, is_logged_in, run: None, fingerprints: RowFingerprints::default(), has_warned }
     }
 
-    /// Enables login backoff for rejected runs. It does not apply to single pages, because their rejection may mean the end
-    /// of the pages and a backoff error would be mistaken for that.
+    /// Applies the account's login backoff to each run (a group of pages fetched together). It does not apply to single pages,
+    /// because their rejection may mean the end of the pages and a backoff error would be mistaken for that.
     pub(crate) fn with_account(self, account: Option<Account>) -> Self {
         Self { account, ..self }
     }
@@ -194,8 +194,8 @@ impl<P: PageFetcher> Sweep<P> {
         ))
     }
 
-    /// Repeats passes over one run until two have the same page count and no new rows appear. Returns `None` if its cursor
-    /// has expired.
+    /// Reads the group of pages at the position `state` repeatedly, up to a limit, until two reads have the same page count and
+    /// no new rows appear. Returns the merged rows, or `None` if the server's cursor has expired.
     async fn read_until_stable(&self, state: &SweepPosition) -> Result<Option<PageRun>, Error> {
         let mut all = self.pass(state).await?;
         // Rows of a single page cannot shift to another. A run that does not start at the first page is never a single page.
@@ -249,7 +249,7 @@ impl<P: PageFetcher> Sweep<P> {
 
 #[async_trait]
 impl<P: PageFetcher> Source for Sweep<P> {
-    /// Previews the first page only, instead of a whole run.
+    /// Returns up to `max` rows of the first page as a preview, without fetching further pages.
     async fn preview(&mut self, max: usize) -> Result<Batch, Error> {
         let (state, mut pass) = (SweepPosition::default(), PassResult::default());
         let first = self.first_page_of(&state);

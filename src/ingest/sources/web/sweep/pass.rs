@@ -34,8 +34,8 @@ const OVERLAP_ROWS: usize = 16;
 const MAX_STALLED_PAGES: u64 = 50;
 
 impl FetchedRow {
-    /// Returns the row's identity, a hash of key and change time. The content is excluded, because it may include the row's
-    /// number in the list.
+    /// Returns a hash of the row's key and change time, which identifies it across pages. The content is excluded, because it
+    /// may include the row's number in the list.
     fn identity(&self) -> u64 {
         fingerprint(&self.key, &self.updated)
     }
@@ -51,7 +51,8 @@ impl FetchedRow {
 }
 
 impl PassResult {
-    /// Returns whether this pass overlaps the previous run, so that no row can lie between them.
+    /// Returns whether these pages contain one of the last rows of the previous group of pages, so that no row can lie between
+    /// the two groups. Also `true` if no such rows are stored.
     pub(super) fn overlaps_previous_run(&self, position: &SweepPosition) -> bool {
         position.edge.is_empty() || self.rows.values().any(|item| position.edge.contains(&item.identity()))
     }
@@ -147,7 +148,8 @@ impl<P: PageFetcher> Sweep<P> {
         self.report_unreadable_page(pass, page_ref, faults);
     }
 
-    /// Returns whether paging ends because this page has only rows of earlier pages. A page with a link never ends it.
+    /// Returns whether paging ends because this page has only rows of earlier pages. A page with a next-page link never ends
+    /// it. Fails if the links loop or the server ignores the page number.
     fn ends_by_repeating(
         &self,
         page_ref: &PageRef,
@@ -168,8 +170,8 @@ impl<P: PageFetcher> Sweep<P> {
         Ok(repeats && !is_linked)
     }
 
-    /// Records whether a page had a list. Null where more rows are expected is a failure, unless another pass finds a list
-    /// there.
+    /// Notes in `pass` whether a page had a row list or null instead. Null where more rows are expected is a failure, unless
+    /// another read of that page finds a list.
     fn record_list_presence(
         &self,
         pass: &mut PassResult,
@@ -187,8 +189,8 @@ impl<P: PageFetcher> Sweep<P> {
         }
     }
 
-    /// Checks whether a repeated page is an acceptable end. Some servers repeat a page when asked past the end, but a
-    /// repeated full first page means that paging is ignored.
+    /// Fails unless a page that repeats earlier rows can be taken for the end of the list. Some servers repeat a page when
+    /// asked past the end, but a repeated full first page means that paging is ignored.
     fn check_repeat_is_end(&self, page_ref: &PageRef, end: &LastPageDetector) -> Result<(), Error> {
         if end.short || matches!(page_ref, PageRef::Number(page) if *page > self.plan.first_page + 1) {
             return Ok(());
@@ -200,7 +202,8 @@ impl<P: PageFetcher> Sweep<P> {
         ))
     }
 
-    /// Logs a warning, once, that the pages fell short of the total `missed`. Returns whether there is such a total.
+    /// Logs a warning, once per source, that the pages had fewer rows than the server's reported total `missed`. Returns
+    /// whether `missed` is set.
     ///
     /// It is not a dead letter, because correct servers may count rows before `since` or things other than rows.
     pub(super) fn warn_of_total(&self, missed: Option<u64>) -> bool {
@@ -216,7 +219,8 @@ impl<P: PageFetcher> Sweep<P> {
         Error::Refused(Fault::new(code, message).in_file(&self.plan.shown).hint(hint))
     }
 
-    /// Returns the page to request after one with `rows` rows, or `None` at the end.
+    /// Returns the page to request after `page_ref`, which had `rows` rows, or `None` at the end. Also updates the page
+    /// statistics in `end`.
     fn next(&self, page_ref: &PageRef, rows: u64, next: NextPage, end: &mut LastPageDetector) -> Option<PageRef> {
         let may_be_last = self.plan.ends_short && definite_page_number(page_ref, &next).is_some();
         match (page_ref, next) {
@@ -301,7 +305,7 @@ impl<P: PageFetcher> Sweep<P> {
         BadRow { object: self.plan.object.clone(), origin, faults, raw: STANDARD.encode(raw) }
     }
 
-    /// Records an unreadable page as a bad row. It is reported once a day and requested again in every sweep.
+    /// Adds an unreadable page to `pass` as a rejected row. The page is reported once a day and requested again in every poll.
     pub(super) fn report_unreadable_page(&self, pass: &mut PassResult, page_ref: &PageRef, faults: Vec<Fault>) {
         pass.pages += 1;
         pass.has_unreadable = true;
@@ -344,7 +348,8 @@ pub(super) fn scalar(value: Option<&Value>) -> Option<String> {
     }
 }
 
-/// Returns the page number if the response had a real list.
+/// Returns the page's number if its response had a row list, even an empty one. Returns `None` for a null list and for cursor
+/// paging.
 fn definite_page_number(page_ref: &PageRef, next: &NextPage) -> Option<u64> {
     match (page_ref, next) {
         (PageRef::Number(page), NextPage::Numbered { .. } | NextPage::Linked { .. }) => Some(*page),
