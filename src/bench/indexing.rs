@@ -42,7 +42,8 @@ pub struct TimeShare {
     pub percent: f64,
 }
 
-/// Resolves `records` generated records in batches, and calls `on_progress` after each batch.
+/// Matches `records` generated records to persons in the database at `url`, and measures speed and quality. After each batch,
+/// `on_progress` receives the number of records matched so far.
 ///
 /// # Errors
 /// The database failed, or it contains a real hub's index.
@@ -91,8 +92,8 @@ fn share(part: Phase, spent: f64, all: f64) -> TimeShare {
     TimeShare { part: part.as_str(), seconds: spent, percent: spent * 100.0 / all.max(f64::MIN_POSITIVE) }
 }
 
-/// Returns each record's final person as a cluster number. It is read from the index, because records may move after they are
-/// first resolved.
+/// Returns a cluster number for each entry, equal for entries that were matched to the same person. It reads the database,
+/// because a record may move to another person after it is first matched.
 async fn clusters(store: &Store, entries: &[Entry]) -> Result<Vec<usize>, Error> {
     let persons = repository::persons_by_reference(store).await?;
     let mut numbers: HashMap<&str, usize> = HashMap::new();

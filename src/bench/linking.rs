@@ -53,7 +53,8 @@ pub struct Growth {
     pub bytes_per_person: usize,
 }
 
-/// Generates `records` records from `seed`, and matches them both as a stream and as a batch.
+/// Generates `records` person records from `seed`, and measures the speed and quality of in-memory person matching, both one
+/// record at a time and as a whole file.
 ///
 /// # Errors
 /// The rules and the model are incompatible.
@@ -86,7 +87,8 @@ pub fn run(rules: &Rules, model: &Model, records: usize, seed: u64) -> Result<Li
     })
 }
 
-/// Matches records one at a time, and returns the engine and each record's final person.
+/// Matches records to persons one at a time. Returns the matching engine and, for each record, the position of its final person
+/// in the engine's in-memory index.
 fn stream(rules: &Rules, model: &Model, raws: &[RawRecord]) -> Result<(Engine, Vec<u32>), Fault> {
     let mut engine = Engine::new(rules.clone(), Weights::new(rules, model)?);
     let mut persons = Vec::with_capacity(raws.len());
@@ -105,7 +107,8 @@ fn numbered(rules: &Rules, raw: &RawRecord, id: u64) -> Record {
     Record { id, ..Record::of(rules, &raw.texts) }
 }
 
-/// Grows an index through the given sizes in ascending order, and measures the time at each.
+/// Adds generated records to an in-memory person index until it reaches each of `sizes` in ascending order, and measures CPU
+/// time per record at each size. `on_progress` receives each size reached.
 ///
 /// # Errors
 /// The rules and the model are incompatible.
@@ -128,7 +131,7 @@ pub fn grow(rules: &Rules, model: &Model, sizes: &[usize], seed: u64, on_progres
     Ok(growth)
 }
 
-/// Matches a range of records and returns the CPU time in microseconds.
+/// Matches the records of `raws` in `range` to persons in `engine`, and returns the CPU time spent in microseconds.
 fn feed(engine: &mut Engine, rules: &Rules, raws: &[RawRecord], range: Range<usize>) -> f64 {
     let (from, first) = (cpu_time(), range.start as u64 + 1);
     for (id, raw) in (first..).zip(raws.get(range).unwrap_or_default()) {
@@ -137,7 +140,8 @@ fn feed(engine: &mut Engine, rules: &Rules, raws: &[RawRecord], range: Range<usi
     (cpu_time() - from).as_secs_f64() * 1e6
 }
 
-/// Converts generated entries to input records with the fields of the built-in rules.
+/// Converts generated person records to the matching engine's input, with values in the order of the fields of `rules`. Fields
+/// that the generator does not produce are left empty.
 fn raws(rules: &Rules, people: &People) -> Vec<RawRecord> {
     let texts = |entry: &people::Entry| {
         let text = |name: &str| match name {

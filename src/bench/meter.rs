@@ -46,7 +46,7 @@ impl Meter {
         Self { started: Instant::now(), cpu: cpu_time(), parts: Vec::new() }
     }
 
-    /// Records the progress, and ends a sample after every [`PART`] records.
+    /// Takes the total number of records processed so far, and ends a throughput sample for each further [`PART`] records.
     pub fn reached(&mut self, records: u64) {
         while records >= PART * (self.parts.len() as u64 + 1) {
             self.parts.push(self.started.elapsed());

@@ -84,7 +84,8 @@ pub async fn prepare(config: &mut Config, folder: &Path) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Sends `count` signed requests to a running API over keep-alive connections.
+/// Sends `count` requests signed with the algorithm `name` to the running partner API over keep-alive connections, and measures
+/// throughput and latency.
 ///
 /// # Errors
 /// The API is not running, or rejects a request.
@@ -134,7 +135,8 @@ async fn client(key: &dyn Sign, keyid: &str, url: &url::Url, remaining: &AtomicU
     Ok(times)
 }
 
-/// Verifies `requests` single-person households at all banks, and waits until every report is issued.
+/// Submits `requests` asset verifications of single-person households to all simulated banks, and measures the time until every
+/// report is issued.
 ///
 /// # Errors
 /// The exchange role cannot be started, or queries remain unanswered.

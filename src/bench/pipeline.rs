@@ -37,7 +37,7 @@ use sources::{Batch, Position, Source};
 /// The benchmark cannot run or finish, for example because the `fund-payment` adapter or the partner is missing.
 pub const NOT_READY: Code = Code::new(1008);
 
-/// The adapter and object that supply payment rows.
+/// The adapter and its source object (a file pattern) that supply payment rows.
 pub(super) const PAYMENTS: (&str, &str) = ("fund-payment", "PAY");
 
 /// A running benchmark pipeline with its tasks.
@@ -55,7 +55,8 @@ impl BenchPipeline {
     }
 }
 
-/// Sends `records` payments for `persons` payees through the hub, and measures until the last receipt is committed.
+/// Sends `records` payments for `persons` payees through the hub, and measures throughput until the last delivery receipt is
+/// committed. Fails if any row is dead-lettered.
 pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Measure, Fault> {
     let mut meter = Meter::start();
     let pipeline = start(hub, payments(records, persons))?;
@@ -72,12 +73,13 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Measure, 
     Ok(measure)
 }
 
-/// Starts the payment adapter, the routers and the benchmark partner's lane.
+/// Starts the payment adapter reading from `source`, a router for each partition, and the benchmark partner's delivery worker.
 pub(super) fn start(hub: &Arc<Hub>, source: Box<dyn Source>) -> Result<BenchPipeline, Fault> {
     start_with(hub, PAYMENTS, source, None)
 }
 
-/// Starts the pipeline for any adapter object, optionally delivering to a lake.
+/// Starts a pipeline that reads `source` as the named source object (one table or file pattern) of `adapter`. Deliveries are
+/// counted, and also written to the data lake if `lake` is given.
 pub(super) fn start_with(
     hub: &Arc<Hub>,
     (adapter, object): (&str, &str),
@@ -160,13 +162,13 @@ impl Target for Sink {
         }
     }
 
-    /// Use the same batch size as the lake, which receives every record.
+    /// Returns the same batch size as the data lake target, which receives every record.
     fn batch_size(&self) -> usize {
         4096
     }
 }
 
-/// Returns a source of `count` decoded payment rows, with the payees in rotation.
+/// Returns a source of `count` generated payment rows that cycle through `persons` payee accounts.
 pub(super) fn payments(count: u64, persons: u64) -> Box<dyn Source> {
     let persons = persons.max(1);
     Box::new(Rows { count, row: move |n| row(n, n % persons) })
@@ -199,7 +201,7 @@ static HEADER: LazyLock<RowMetadata> = LazyLock::new(|| {
     } }))
 });
 
-/// Generates a payment row for an account and payee name.
+/// Generates the payment row with serial number `n`, paid to the payee `name` at a bank account number derived from `account`.
 pub(super) fn payment(n: u64, account: u64, name: &str) -> Row {
     let data = json!({
         "T": "D", "XH": format!("{:08}", n % 100_000_000), "HM": name, "ZHH": format!("6228650{account:011}0"), "JE": "000000048000", "FHM": "    ", "SJ": "        "

@@ -55,7 +55,8 @@ impl SkewScenario {
         }
     }
 
-    /// Returns the ordinary scenario that this one is compared with.
+    /// Returns the scenario with unskewed data that serves as the baseline for this scenario. An unskewed scenario returns
+    /// itself.
     pub fn ordinary(self) -> Self {
         match self {
             Self::Payments | Self::OnePerson | Self::OneAccount => Self::Payments,
@@ -63,12 +64,14 @@ impl SkewScenario {
         }
     }
 
-    /// Returns the number of records per source row. A family row also yields a case.
+    /// Returns how many records one source row is mapped to: one for a payment, and two for a family (a household and an
+    /// assistance case).
     fn records(self) -> u64 {
         if self.ordinary() == Self::Families { 2 } else { 1 }
     }
 
-    /// Returns the number of rows for this scenario: a fifth of `records` for the single-person and family scenarios.
+    /// Returns how many source rows to generate, at least one: a fifth of `records` for the single-person and family scenarios,
+    /// and `records` for the others.
     pub fn share(self, records: u64) -> u64 {
         let share = if matches!(self, Self::Payments | Self::OneAccount) { 1 } else { 5 };
         (records / share).max(1)
@@ -94,7 +97,8 @@ impl SkewScenario {
     }
 }
 
-/// Sends `rows` payments or families through the hub, and waits until all are delivered and supervision has caught up.
+/// Sends `rows` payments or families through the hub, and measures the time until all are delivered and the supervision (fraud
+/// detection) rules have evaluated them.
 ///
 /// # Errors
 /// The hub rejected records, or the database failed.
@@ -123,12 +127,13 @@ pub async fn run(hub: &Arc<Hub>, scenario: SkewScenario, rows: u64) -> Result<Me
     outcome
 }
 
-/// Counts the facts that the rules have not evaluated yet.
+/// Counts the supervision facts (the current values of records that the fraud rules read) that still await evaluation by those
+/// rules.
 async fn due(hub: &Hub) -> Result<i64, Fault> {
     repository::total(&hub.store, Total::DueFacts).await.map_err(|error| error.fault())
 }
 
-/// Returns one of 9,000 generated names.
+/// Returns one of 9,000 generated person names. The same `n` always gives the same name.
 fn name(n: u64) -> String {
     let pick = |characters: &str, index: u64| {
         let characters: Vec<char> = characters.chars().collect();
@@ -137,8 +142,8 @@ fn name(n: u64) -> String {
     [pick(SURNAMES, n), pick(GIVEN, n / 10), pick(GIVEN, n / 300)].iter().collect()
 }
 
-/// Generates a family row in the format of the urban allowance system, with a unique ID number per member. Members other than
-/// the head are numbered from `first`.
+/// Generates family row `n` in the format of the urban allowance system. `head` is the serial number of the head of the family,
+/// and the other members are numbered after `first`. Each serial number yields a unique resident ID number.
 fn family(n: u64, head: u64, first: u64) -> Row {
     let reference = format!("F{n:07}");
     let member = |index: u64| {
@@ -164,7 +169,7 @@ fn family(n: u64, head: u64, first: u64) -> Row {
     }
 }
 
-/// Generates a unique ID number from 20,000 birth dates and a serial number per date.
+/// Derives a unique resident ID number from the serial number `person`, using one of 20,000 birth dates and a counter per date.
 fn number(person: u64) -> String {
     let first = Date::from_calendar_date(1950, Month::January, 1).unwrap_or(Date::MIN);
     let day = i64::try_from(person * 7_919 % 20_000).unwrap_or_default();

@@ -63,14 +63,16 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns whether resource use stayed flat, reconciliation has no gap, and every offered record was delivered.
+    /// Returns whether the soak test passed: memory grew by at most `max_growth` percent, file descriptors stayed within
+    /// tolerance, reconciliation has no gap, and every offered record was delivered.
     pub fn passed(&self, max_growth: f64) -> bool {
         let flat = self.memory_growth_percent <= max_growth && self.descriptor_growth <= DESCRIPTOR_TOLERANCE;
         flat && self.gap == 0 && self.offered == self.delivered && self.offered > 0
     }
 }
 
-/// Measures the maximum throughput with `records` records, then offers half that rate for `duration`.
+/// Runs the soak test: measures the maximum throughput with `records` payments to `persons` payees, then sends half that rate
+/// for `duration` while sampling memory and file descriptors.
 ///
 /// # Errors
 /// The hub rejected records, or the database failed.

@@ -39,7 +39,8 @@ pub struct Day {
     pub bytes: i64,
 }
 
-/// Writes payments to one table of the hub's lake, and returns the statistics for each day.
+/// Writes payments to one table of the data lake in small commits over simulated days, and returns each day's commit time,
+/// maintenance time and lake size.
 ///
 /// # Errors
 /// The lake failed, or its row count differs from the number of records written.

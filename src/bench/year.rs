@@ -57,7 +57,8 @@ impl Report {
     }
 }
 
-/// Sends `records` payments to `persons` payees, a twelfth of them each month.
+/// Simulates a year: sends `records` payments to `persons` payees, a twelfth each month, and applies retention after each
+/// month. Reports storage use per month, and the final audit log and reconciliation checks.
 ///
 /// # Errors
 /// The hub rejected records, or the database, archive or lake failed.
@@ -93,7 +94,8 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Report, F
     })
 }
 
-/// Runs the pipeline until `total` records have been delivered in all.
+/// Sends payments to `persons` payees into `lake` until `total` records have been delivered, counting earlier calls. Fails on a
+/// dead letter, or if the numbers of new deliveries and new records differ.
 async fn deliver(hub: &Arc<Hub>, lake: &Arc<LakeTarget>, total: u64, persons: u64) -> Result<(), Fault> {
     let before = delivered_count(hub).await;
     let pipeline = start_with(hub, PAYMENTS, payments(total, persons), Some(Arc::clone(lake)))?;
@@ -119,7 +121,8 @@ async fn measure_storage(store: &Store, lake_bytes: i64, month: u64, records: u6
     Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), lake_bytes, ledger_rows, receipts })
 }
 
-/// Returns the number of trace steps for the oldest archived record, which is a year old.
+/// Returns how many history steps `civilhub trace` finds for the oldest record in the audit log archive, which is a year old.
+/// Returns 0 if the archive is empty.
 async fn trace_oldest_record(store: &Store) -> Result<usize, Error> {
     let parts = archive::parts(store).await?;
     let Some(part) = parts.iter().min_by_key(|part| part.since) else { return Ok(0) };

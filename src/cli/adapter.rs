@@ -143,7 +143,8 @@ fn list(dir: &Path, format: output::Format) -> anyhow::Result<ExitCode> {
     Ok(output::exit_code_for(!faults.is_empty()))
 }
 
-/// Returns the named object or, without a name, the object that matches the input's file name.
+/// Returns the adapter's source object (one table or file pattern) named `object` or, if that is `None`, the source object that
+/// matches the file name of `input`. Fails if there is no match.
 pub(super) fn select_object<'a>(spec: &'a AdapterSpec, input: &Path, object: Option<&str>) -> anyhow::Result<&'a ObjectSpec> {
     let name = input.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let found = match object {

@@ -99,8 +99,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(output::exit_code_for(has_errors))
 }
 
-/// Returns the ledger rows about a person, without duplicates. Rows from before a merge are filed under the former keys, and
-/// one event may name several of those keys.
+/// Returns the audit log rows about the person with this key (the hub's pseudonymous person ID), without duplicates. Rows from
+/// before a merge of persons are filed under their former keys, and one event may name several of those keys.
 async fn of_person(store: &Store, key: &str) -> Result<Vec<line::LedgerRow>, db::Error> {
     let keys = all_keys(store, key).await?;
     let mut lines: Vec<line::LedgerRow> = line::of_persons(store, keys).await?.into_iter().map(|(_, line)| line).collect();

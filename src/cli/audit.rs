@@ -22,8 +22,8 @@ pub(super) struct DataAccess<'a> {
     pub(super) reason: &'a str,
 }
 
-/// Records who views unmasked data, in the same ledger chain and format as the console. Callers must show nothing unless this
-/// succeeds.
+/// Writes an audit log entry for each subject of `access`, stating that the current user views its unmasked data, in the same
+/// hash chain and format as the console. Callers must show nothing unless this succeeds.
 pub(super) async fn record_access(store: &Store, keys: &Keys, access: &DataAccess<'_>) -> Result<(), Fault> {
     let body = json!({ "what": access.kind, "by": user(), "role": "command", "reason": redact_numbers(access.reason) });
     let entry = |subject: &&str| Entry {
@@ -46,8 +46,8 @@ pub(super) fn with_user(reason: &str) -> String {
     if reason.trim().is_empty() { reason.to_owned() } else { format!("{}: {reason}", user()) }
 }
 
-/// Loads the keys for a command that needs them only to sign its ledger entry. Returns `None` if the key file is unreadable
-/// or belongs to another database, because these commands do not require keys.
+/// Loads the hub's keys for a command that needs them only to sign its audit log entry. Returns `None` if the key file is
+/// unreadable or belongs to another database, because such a command also works without keys.
 pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>, Fault> {
     let Ok(keys) = Keys::load(&config.key_file()) else { return Ok(None) };
     let verified = IdentityKeys::of(&keys).verify_against(store).await;
@@ -58,7 +58,8 @@ pub(super) async fn keys(config: &Config, store: &Store) -> Result<Option<Keys>,
     }
 }
 
-/// Warns that a change is missing from the audit log if [`keys`] returned `None`.
+/// Prints a warning that the audit log does not record the command's change, if `keys` is `None` because no signing keys could
+/// be loaded.
 pub(super) fn warn_if_unaudited(keys: Option<&Keys>) {
     if keys.is_none() {
         output::print_stderr(format_args!(

@@ -74,7 +74,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the ZIP archive, readable only by its owner. Fails if the file already exists.
+/// Writes the support bundle to `out` as a ZIP archive that only its owner can read. `entries` are file names with their text,
+/// and personal numbers are redacted from all but the metrics. Fails if the file already exists.
 fn write(out: &Path, entries: &[(&str, String)]) -> anyhow::Result<()> {
     let file = File::options().write(true).create_new(true).mode(0o600).open(out)?;
     let mut archive = ZipWriter::new(file);
@@ -130,8 +131,8 @@ async fn migrations(config: &Config) -> Value {
     }
 }
 
-/// Collects aggregate counts from the database: reconciliation, dead letters and queue depths. Includes no individual
-/// records.
+/// Returns support bundle files, as pairs of name and JSON text, with aggregate counts from the database: reconciliation, dead
+/// letters and queue depths. They include no individual records, and a file whose query fails is omitted.
 async fn counts(store: &Store) -> Vec<(&'static str, String)> {
     let mut entries = Vec::new();
     if let Ok(waiting) = books::waiting(store).await
@@ -152,7 +153,8 @@ async fn counts(store: &Store) -> Vec<(&'static str, String)> {
     entries
 }
 
-/// Fetches `/metrics` from the running process, or returns a notice if none responds.
+/// Fetches `/metrics` from the hub process at `http.listen`. Returns a one-line notice instead if no hub responds before the
+/// timeout.
 async fn metrics(config: &Config) -> String {
     let request = async {
         let mut stream = TcpStream::connect(&config.http.listen).await?;

@@ -35,7 +35,8 @@ pub(super) fn reserved_name_warning(slug: &str) -> Option<String> {
     })
 }
 
-/// Returns errors in the policy, the model, the rules, the log and trace settings, and the console's login settings.
+/// Returns configuration errors in the medical assistance policy, the person matching model, the supervision rules, and the
+/// log, trace and console login settings. Returns nothing if the configuration cannot be loaded.
 fn settings_errors(global: &Global) -> Vec<Fault> {
     let Ok(config) = global.config() else { return Vec::new() };
     [doctor::degrading_errors(&config), auth::oidc::faults(&config), doctor::startup_errors(&config)].concat()
@@ -87,7 +88,8 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
     Ok(output::exit_code_for(!faults.is_empty()))
 }
 
-/// Returns warnings that explain why a source cannot be opened. The hub still starts and reads the other sources.
+/// Returns a warning for each invalid option that prevents this adapter's source system from being read. These are not errors,
+/// because the hub still starts and reads the other sources.
 fn source_warnings(spec: &AdapterSpec, store: &Store) -> Vec<String> {
     lint::source_option_errors(spec, store).iter().map(|fault| format!("`{}` will not be read: {fault}", spec.slug)).collect()
 }
@@ -131,13 +133,15 @@ fn warnings(definitions: &HubDefinitions) -> Vec<String> {
     of_partners.chain(unreachable).chain(unmet).chain(assignment).chain(names).chain(keys).chain(of_schemas).collect()
 }
 
-/// Returns warnings that explain why verification queries cannot be sent to a provider. The hub still starts.
+/// Returns warnings that explain why asset verification queries cannot be sent to this partner, a data provider such as a bank.
+/// These are not errors, because the hub still starts.
 fn provider_warnings(partner: &Partner) -> Vec<String> {
     let faults = exchange::provider_at_url(&Keys::dry_run(), partner).err().unwrap_or_default();
     faults.iter().map(|fault| format!("`{}` will not be queried: {fault}", partner.slug)).collect()
 }
 
-/// Returns warnings if a partner would get no delivery files because a public key for its responses is unreadable.
+/// Returns a warning for each unreadable public key of a partner that receives its deliveries as files. The keys verify the
+/// partner's responses, and with an unreadable key the partner gets no files.
 fn file_transport_warnings(partner: &Partner) -> Vec<String> {
     let Transport::Files(files) = &partner.transport else { return Vec::new() };
     let keys = files.folder.public_key.iter().chain(&files.folder.next_public_key);

@@ -45,8 +45,8 @@ pub(super) struct Decision {
     by: By,
 }
 
-/// Pauses or resumes an adapter or partner. `ensure_exists` must fail for an unknown name. An existing pause can be lifted even
-/// if the adapter or partner file has been removed.
+/// Pauses the adapter or partner named in `decision`, or resumes it if `pause` is false. `ensure_exists` must fail for an
+/// unknown name. An existing pause can be lifted even if the adapter or partner file has been removed.
 pub(super) async fn set_paused(
     global: &Global,
     subject: PauseTarget,
@@ -119,8 +119,8 @@ pub(super) async fn wait_for_reload(config: &Config, store: &Store, keys: &Keys)
     }
 }
 
-/// Warns if a system is paused or missing from `hub.systems`, because no process would act on a request for it. The request
-/// remains valid, and the reading process may have different settings.
+/// Warns if a source system is paused or missing from `hub.systems`, because no process would then act on a request to read it.
+/// The request stays valid, since the process that reads the system may have different settings.
 pub(super) async fn warn_unless_read(config: &Config, store: &Store, system: &str) -> anyhow::Result<()> {
     let systems = &config.hub.systems;
     if !systems.is_empty() && !systems.iter().any(|name| name == system) {

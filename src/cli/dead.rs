@@ -78,8 +78,8 @@ struct Selection {
     code: Option<String>,
 }
 
-/// Makes the text filters reject empty values. An empty filter, for example from an unset shell variable, matches every
-/// dead letter. That is harmless for a list but dangerous for a replay or discard.
+/// Makes the `--id`, `--system`, `--subscription` and `--code` arguments reject empty values. An empty filter, for example from
+/// an unset shell variable, matches every dead letter. That is harmless for a list but dangerous for a replay or discard.
 fn not_empty(filter: clap::Arg) -> clap::Arg {
     let is_text = ["id", "system", "subscription", "code"].contains(&filter.get_id().as_str());
     if is_text { filter.value_parser(NonEmptyStringValueParser::new()) } else { filter }
@@ -180,7 +180,8 @@ const NO_MATCH_HINT: &str = "`civilhub dead list` shows which are still parked o
      reread <system>`. A message that is not an event (system `unknown`) must be published again. `replay --undo-discard` \
      undoes a discard at the stage `route`";
 
-/// Returns the number of matching dead letters, or fails unless the user confirmed that number with `--count`.
+/// Returns the number of dead letters in `ids` if it equals `confirmed`, the value that the user passed as `--count`. Otherwise
+/// fails with an error that states the number.
 fn confirmed_count(ids: &[String], confirmed: Option<i64>) -> anyhow::Result<u64> {
     let count = i64::try_from(ids.len()).unwrap_or(i64::MAX);
     if confirmed != Some(count) {
@@ -193,7 +194,8 @@ fn confirmed_count(ids: &[String], confirmed: Option<i64>) -> anyhow::Result<u64
     Ok(count.unsigned_abs())
 }
 
-/// Prints how many of the confirmed dead letters were processed, with a warning about any others.
+/// Prints that `count` dead letters were replayed or discarded, ending the sentence with `outcome`. Warns if that is fewer than
+/// the number that the user `confirmed`.
 fn print_outcome(count: u64, confirmed: u64, outcome: &str) {
     let warning = concurrent_change_warning(count, confirmed);
     if count > 0 || warning.is_none() {
@@ -204,7 +206,8 @@ fn print_outcome(count: u64, confirmed: u64, outcome: &str) {
     }
 }
 
-/// Returns a warning if someone else replayed or discarded dead letters after they were counted.
+/// Returns a warning if the `count` of processed dead letters is below the number that the user `confirmed`, which means that
+/// someone else replayed or discarded the rest in the meantime.
 fn concurrent_change_warning(count: u64, confirmed: u64) -> Option<String> {
     let nothing = if count == 0 { ", nothing was done" } else { "" };
     (count < confirmed)
@@ -240,7 +243,7 @@ pub(super) fn table(dead_letters: &[Summary]) -> comfy_table::Table {
     )
 }
 
-/// Formats stored errors as text, one per line.
+/// Formats a dead letter's errors, stored as a JSON array, as text with one error per line.
 fn faults(faults: &Value) -> String {
     let faults: Vec<Fault> = serde_json::from_value(faults.clone()).unwrap_or_default();
     faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")

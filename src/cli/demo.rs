@@ -137,7 +137,8 @@ async fn start_stubs(config: &mut Config, dir: &Path, cancel: &CancellationToken
     Ok(())
 }
 
-/// Sends the data of the push-based systems, and shows progress until the pipeline is drained.
+/// Sends the simulated data of the source systems that push over HTTP to the running hub, and shows progress until all records
+/// have been processed.
 async fn push_and_drain(running: &RunningHub, dir: &Path) -> anyhow::Result<()> {
     let base = running.listen.map(|listen| format!("http://{listen}")).unwrap_or_default();
     let push = sources::push(dir, &base, &running.hub.adapters);
@@ -154,7 +155,8 @@ async fn push_and_drain(running: &RunningHub, dir: &Path) -> anyhow::Result<()> 
     }
 }
 
-/// Shows progress forever: a live line on a terminal, otherwise a new line every five seconds.
+/// Prints record counts and the number of queued messages until the future is dropped: as a live line on a terminal, otherwise
+/// as a new line every five seconds.
 async fn show_flow(running: &RunningHub) -> std::convert::Infallible {
     let live = std::io::stderr().is_terminal();
     let spinner = bar(0, "{spinner} {msg}");

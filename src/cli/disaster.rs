@@ -163,7 +163,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Applies an action to each report independently, so that a failure for one report does not stop the others.
+/// Approves, returns or submits each disaster report in `args`, as `action` specifies, and prints the results. A failure for
+/// one report does not stop the others, but gives exit code 1.
 async fn apply_to_reports(
     config: &Config,
     store: &Store,

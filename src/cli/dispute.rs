@@ -165,8 +165,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
 }
 
-/// Parses a proposed value as JSON, falling back to a string. A number also stays a string if parsing would change it, or if
-/// it has more digits than JSON parsers preserve.
+/// Parses the corrected field value that a dispute proposes as JSON, falling back to a string. A number also stays a string if
+/// parsing would change it, or if it has more digits than JSON parsers preserve.
 fn value(text: String) -> Value {
     match serde_json::from_str::<Value>(&text) {
         Ok(Value::Number(number)) if text.trim().len() > 15 || number.to_string() != text.trim() => Value::String(text),
@@ -175,8 +175,8 @@ fn value(text: String) -> Value {
     }
 }
 
-/// Returns the record reference without digit grouping, if its key has any. `trace` and the ledger show long numbers in
-/// groups, and users copy keys from there.
+/// Returns the dispute target with the digit grouping removed from its record key, or `None` if it has no such key. `civilhub
+/// trace` and the audit log show long numbers in groups, and users copy keys from there.
 fn ungrouped(target: &DisputeTarget) -> Option<DisputeTarget> {
     let DisputeTarget::Record { source, dataschema, subject, event } = target else { return None };
     let plain = without_groups(subject);
@@ -189,7 +189,8 @@ fn ungrouped(target: &DisputeTarget) -> Option<DisputeTarget> {
     })
 }
 
-/// Builds a reference to a record from its source key and the latest schema of its dataset.
+/// Builds the dispute target for the record whose key in `system` is `subject`, using the latest schema of `dataset`. `event`
+/// selects a version of the record, by default the latest. Fails if the dataset is unknown.
 fn record(
     context: &DisputeContext,
     system: &str,
@@ -230,7 +231,8 @@ async fn open_dispute(
     Ok(ExitCode::SUCCESS)
 }
 
-/// Rewords the `NOT_RECEIVED` error for an operator. The original refers to a partner's own deliveries and routes.
+/// Rewords a `NOT_RECEIVED` error for an operator, because its original text addresses a partner and refers to that partner's
+/// deliveries and API routes. Returns other errors unchanged.
 fn reword_for_operator(fault: Fault) -> Fault {
     if fault.code != NOT_RECEIVED {
         return fault;

@@ -33,8 +33,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(output::exit_code_for(findings.iter().any(|finding| finding.status == Status::Fail)))
 }
 
-/// Returns schema drift warnings: columns that sources last sent but their adapters do not know, and columns that
-/// disappeared. Returns nothing before the hub's first run.
+/// Returns schema drift warnings: columns in a source system's latest data that its adapter does not know, and columns that
+/// disappeared. Returns nothing before the hub's first run, or if the database cannot be opened.
 async fn drifts(global: &Global) -> Vec<Finding> {
     let Ok((config, store)) = global.store().await else { return Vec::new() };
     // Ignore errors here, because missing tables are already reported as a finding.

@@ -68,7 +68,8 @@ async fn notify_if_slow<T>(mut work: impl Future<Output = T> + Unpin, delay: Dur
     work.await
 }
 
-/// Prints a waiting notice, only on a terminal, because scripts parse standard error for errors.
+/// Prints on standard error that the command is waiting for the database. It does so only on a terminal, because scripts parse
+/// standard error for errors.
 fn print_wait_notice() {
     if std::io::stderr().is_terminal() {
         eprintln!("waiting for the database. `civilhub doctor` checks whether it is reachable");
@@ -84,7 +85,8 @@ pub(crate) async fn load_checked_keys(config: &Config, store: &Store) -> Result<
 }
 
 impl Global {
-    /// Opens the identity stewardship service on the configured database, after applying migrations.
+    /// Applies database migrations, then opens the service for manual work on person identities: merging, splitting and
+    /// deciding review tasks. Fails if the key file does not match the database.
     pub(crate) async fn identity_service(&self) -> anyhow::Result<StewardshipService> {
         let (config, store) = self.store().await?;
         let keys = Keys::load(&config.key_file())?;

@@ -14,8 +14,8 @@ pub(super) struct Hangup {
 }
 
 impl Hangup {
-    /// Starts listening, unless SIGHUP is ignored, as under `nohup`. Installing a handler in that case would let the signal
-    /// kill child processes.
+    /// Starts listening for SIGHUP, unless the process ignores that signal, as under `nohup`. Installing a handler in that case
+    /// would let the signal kill child processes.
     pub fn listen() -> Self {
         let ignored = std::fs::read_to_string("/proc/self/status").is_ok_and(|status| is_ignored(&status));
         let signal = if ignored { None } else { signal(SignalKind::hangup()).ok() };

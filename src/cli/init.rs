@@ -50,7 +50,7 @@ pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the man pages.
+/// Writes a man page for `program` and each of its subcommands into `dir`, creating the folder if needed.
 pub(super) fn write_man_pages(program: clap::Command, dir: &Path) -> anyhow::Result<ExitCode> {
     let written = fs::create_dir_all(dir).and_then(|()| clap_mangen::generate_to(program, dir));
     written.map_err(|error| fault(dir, &error.to_string()))?;

@@ -52,14 +52,14 @@ fn needs_transcoding(start: &[u8]) -> bool {
     votes > 0 || matches!(start, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
 }
 
-/// Reads a whole file as [`records`] decodes it.
+/// Reads a whole file into memory, transcoding GBK or UTF-16 to UTF-8 as [`records`] does.
 pub(super) fn bytes(path: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     records(path)?.read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
-/// Reads a file as one document, decoded by [`text_file::text`].
+/// Reads a whole file, or standard input for `-`, into a string. [`text_file::text`] detects its encoding.
 pub(super) fn text(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     open(path)?.read_to_end(&mut bytes)?;

@@ -108,8 +108,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Records the finished rotation in the ledger, then writes the key file without the old keys. The command can be rerun until
-/// the file is written, so the ledger entry cannot be lost. A rerun recognises its entry by the public key.
+/// Writes the finished key rotation to the audit log, then writes the key file to `out` without the old keys. The command can
+/// be rerun until the file is written, so the entry cannot be lost. A rerun recognises its entry by the public key.
 async fn retire_old_keys(store: &Store, keys: &Keys, out: &Path) -> Result<(), Fault> {
     let failed = |error: db::Error| error.fault();
     let key = hex::encode(keys.ledger.verifying_key().as_bytes());

@@ -80,7 +80,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
 }
 
-/// Reads ledger roots from a file, one per line.
+/// Reads signed roots (snapshots of the audit log's hash chain heads, as `civilhub ledger root` prints them) from a file, one
+/// per line. Fails if a line is invalid or the file has no root.
 fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
     let path = file.display().to_string();
     let text = files::text_file::read(file)
@@ -100,8 +101,8 @@ fn roots(file: &Path) -> Result<Vec<Root>, Fault> {
     Ok(roots)
 }
 
-/// Prints the rows of all chains in order, archived rows first. Errors are reported immediately, because an unavailable
-/// archive makes the export slow.
+/// Prints the audit log as NDJSON, hash chain by hash chain with archived rows first, limited to `day` if given. Errors give
+/// exit code 1 and are reported immediately, because an unavailable archive makes the export slow.
 async fn export(store: &db::Store, day: Option<full_chain::DayFilter<'_>>) -> anyhow::Result<ExitCode> {
     let wanted = |line: &LedgerRow| day.is_none_or(|day| day.has(line));
     let (mut faults, mut has_errors) = (Vec::new(), false);

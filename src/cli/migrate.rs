@@ -99,8 +99,8 @@ async fn transfer(from: &str, to: &str) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Gives a clear error for a missing source file. SQLite reports only an error number, and the usual hint would point to the
-/// target database.
+/// Converts an error from opening the SQLite database at `--from`, with a clear message if its file is missing. SQLite reports
+/// only an error number, and the usual hint would point to the target database.
 fn source_open_error(from: &str, error: &db::Error) -> Fault {
     match (error, settings::sqlite::file(from)) {
         (db::Error::Unreachable(_), Some(file)) if matches!(file.try_exists(), Ok(false)) => {

@@ -54,8 +54,8 @@ pub(crate) use say;
 /// Set once standard output has been closed by its reader.
 static STDOUT_CLOSED: AtomicBool = AtomicBool::new(false);
 
-/// Implements [`say`]. If standard output is closed, the command continues, because it may have work left and its exit code
-/// still matters.
+/// Prints one line to standard output for [`say`]. After a broken pipe the line is dropped and the command continues, because
+/// it may have work left and its exit code still matters. Any other write error exits with code 1.
 pub(crate) fn line(text: fmt::Arguments<'_>) {
     if is_stdout_closed() {
         return;
@@ -74,8 +74,8 @@ pub(crate) fn is_stdout_closed() -> bool {
     STDOUT_CLOSED.load(Ordering::Relaxed)
 }
 
-/// Exits the process if standard output is closed, with code 1 if `found` is true. Intended for read-only commands with long
-/// output.
+/// Exits the process if standard output is closed: with code 1 if `found` says that the command found problems, otherwise
+/// with 0. Intended for read-only commands with long output.
 pub(crate) fn exit_if_stdout_closed(found: bool) {
     if is_stdout_closed() {
         std::process::exit(i32::from(found));
@@ -87,14 +87,15 @@ pub(crate) fn print_stderr(text: fmt::Arguments<'_>) {
     let _ = writeln!(std::io::stderr().lock(), "{text}");
 }
 
-/// Warns that a list reached its limit and may be incomplete. `more` explains how to see the rest.
+/// Warns that a printed list may be incomplete if the number of rows `shown` equals `limit`. `more` tells the user how to see
+/// the rest.
 pub(crate) fn warn_if_truncated(shown: usize, limit: i64, more: &str) {
     if shown > 0 && i64::try_from(shown) == Ok(limit) {
         print_stderr(format_args!("the list ends at {limit} and there may be more: {more}"));
     }
 }
 
-/// Warns that a list reached its `--limit` and may be incomplete.
+/// Warns that a printed list may be incomplete if the number of rows `shown` equals `limit`, and suggests raising `--limit`.
 pub(crate) fn warn_if_limited(shown: usize, limit: i64) {
     warn_if_truncated(shown, limit, "raise --limit");
 }
@@ -106,13 +107,13 @@ pub(crate) fn limit(text: &str) -> Result<i64, std::num::ParseIntError> {
     Ok(if limit < 0 { i64::MAX } else { limit })
 }
 
-/// Parses a `yyyy-mm-dd` argument.
+/// Validates a `yyyy-mm-dd` argument and returns the date in that form, or an error message for the user.
 pub(crate) fn day(text: &str) -> Result<String, String> {
     model::clock::parse_day(text).map(model::clock::iso_date).ok_or_else(|| "not a date such as 2017-07-03".to_owned())
 }
 
-/// Parses a division code prefix, where an empty string means all divisions. Other text is rejected, because it would match
-/// nothing and suggest that there are no problems.
+/// Validates a prefix of an administrative division code: up to twelve digits, or empty for all divisions. Other text is
+/// rejected, because it would match nothing and suggest that there are no problems.
 pub(crate) fn division(text: &str) -> Result<String, &'static str> {
     let is_code = text.len() <= 12 && text.bytes().all(|byte| byte.is_ascii_digit());
     if is_code { Ok(text.to_owned()) } else { Err("not a division code prefix such as 2201") }
@@ -157,8 +158,8 @@ pub(crate) fn report(faults: &[Fault]) {
     }
 }
 
-/// Warns that a list is empty because the requested name is unknown. This is not a failure: a script may be waiting for
-/// something that does not exist yet, or the file may be on another machine.
+/// Prints `fault` as a warning, for a list that is empty because the requested name is unknown. This is not a failure: a script
+/// may be waiting for something that does not exist yet, or its definition file may be on another machine.
 pub(crate) fn warn_unknown(fault: &impl fmt::Display) {
     print_stderr(format_args!("warning {fault}"));
 }

@@ -140,7 +140,7 @@ fn diff(global: &Global, old: &Path, new: &Path, format: output::Format) -> anyh
     Ok(ExitCode::FAILURE)
 }
 
-/// Returns the adapters that produce a dataset and the partners that receive it.
+/// Returns the slugs of the adapters that produce `dataset`, and the slugs of the partners that have an agreement for it.
 fn affected_by(definitions: &HubDefinitions, dataset: &str) -> (Vec<String>, Vec<String>) {
     let adapters = definitions
         .adapters

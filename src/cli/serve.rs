@@ -85,7 +85,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(code)
 }
 
-/// Sets the file permissions of this process, and starts logging and tracing.
+/// Sets the umask of this process, starts logging and trace export, and warns if the hub runs as root.
 fn set_up_process(config: &settings::Config, role: Role) -> anyhow::Result<()> {
     permissions::set_umask(&config.hub.data, &doctor::lake_folder(config).unwrap_or_default());
     telemetry::log::init(&config.log)?;
@@ -115,8 +115,9 @@ fn warn_of_settings(hub: &Hub) {
     }
 }
 
-/// Waits until no more work can be done, and succeeds only if nothing is left over or paused. Handles termination signals
-/// explicitly, because PID 1 in a container ignores signals for which it has no handler.
+/// For `serve --once`: waits until the hub can do no more work, and returns success only if no work is unfinished and no source
+/// or partner is paused. Handles termination signals explicitly, because PID 1 in a container ignores signals for which it has
+/// no handler.
 async fn run_until_done(running: &RunningHub) -> ExitCode {
     let unfinished = tokio::select! {
         left = Box::pin(running.finish()) => left,

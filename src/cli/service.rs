@@ -129,7 +129,8 @@ enum Command {
     },
 }
 
-/// Parses a state name. Unknown names are rejected, because a typo would look like a state without matters.
+/// Parses the `--state` filter for community service requests, ignoring case. An empty string means `all`. Unknown names are
+/// rejected, because a typo would look like a state without requests.
 fn known_state(text: &str) -> Result<String, String> {
     if text.is_empty() {
         return Ok("all".to_owned());
@@ -140,8 +141,8 @@ fn known_state(text: &str) -> Result<String, String> {
     found.map(|state| (*state).to_owned()).ok_or_else(|| format!("not one of {}", known.join(", ")))
 }
 
-/// Returns the slugs of the partners that have a file, or `None` if the folder is unavailable. Matters without any assigned
-/// partner are listed in either case.
+/// Returns the slugs of the partners that have a partner file, or `None` if the partners folder is unavailable. `service
+/// list --stranded` shows service requests without an assigned partner in either case.
 fn partners_with_files(config: &Config) -> Option<Vec<String>> {
     // The empty placeholder for a missing folder does not show which partner files the hub has.
     if assets::has_no_partners(config) {
@@ -150,7 +151,8 @@ fn partners_with_files(config: &Config) -> Option<Vec<String>> {
     Agreements::slugs_in(&config.paths.partners).inspect_err(|fault| output::print_stderr(format_args!("warning {fault}"))).ok()
 }
 
-/// Removes the partners whose agreement has expired, if the partner files can be loaded.
+/// Returns `slugs` without the departments and community service platforms that have no `service-request` agreement in force.
+/// Returns `slugs` unchanged if the partner files cannot be loaded.
 fn in_force(config: &Config, keys: &Keys, mut slugs: Vec<String>) -> Vec<String> {
     let agreements = runtime::registry(config)
         .ok()

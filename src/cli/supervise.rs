@@ -125,8 +125,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns an error for an unknown rule id, so that a typo does not look like a rule without hits. Returns `None` if the rule
-/// files cannot be loaded.
+/// Returns an error if no supervision rule in `folder` or built into the hub has this `id`, so that a typo does not look like a
+/// rule without alerts. Returns `None` if the id is known or empty, or if the rule files cannot be loaded.
 fn unknown_rule(folder: &std::path::Path, id: &str) -> Option<Fault> {
     let is_known = id.is_empty()
         || removed::BUILT_IN_FINDINGS.contains(&id)
@@ -174,7 +174,8 @@ async fn list(global: &Global, format: output::Format) -> anyhow::Result<()> {
     counted.map(drop)
 }
 
-/// Returns [`alert::counts`], or nothing if there is no database yet. Warns about open alerts of removed rules.
+/// Returns the number of supervision alerts per rule and state, or an empty list if there is no database yet. Warns about open
+/// alerts whose rule is no longer in `rules`.
 async fn counts(global: &Global, rules: &[Rule]) -> anyhow::Result<Vec<alert::AlertCount>> {
     let store = match global.store().await {
         Ok((_, store)) => store,

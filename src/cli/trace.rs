@@ -32,7 +32,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Masks the source key in a step. The ledger stores it unmasked, and traces get pasted into tickets.
+/// Masks the record's key in its source system (`subject`) in a trace step. The audit log stores the key unmasked, and traces
+/// get pasted into tickets.
 fn hide_key(step: &mut TraceStep) {
     if let Some(subject) = step.detail.get_mut("subject") {
         *subject = subject.as_str().map(key::for_display).into();

@@ -53,8 +53,8 @@ pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Conf
     Ok(config)
 }
 
-/// Like [`config`], but also rejects a real hub's source and partner endpoints. Intended for trials that connect to whatever
-/// their files and variables name.
+/// Loads the configuration for a demo or sandbox like [`config`], but also fails if its source or partner endpoints belong to a
+/// real hub. Intended for those that connect to every endpoint in their files and variables.
 pub(super) async fn config_with_partners(global: &Global, folder: &str) -> anyhow::Result<Config> {
     let mut config = Box::pin(config(global, folder)).await?;
     Box::pin(no_real_addresses(global, &config)).await?;
@@ -62,8 +62,9 @@ pub(super) async fn config_with_partners(global: &Global, folder: &str) -> anyho
     Ok(config)
 }
 
-/// Uses the built-in files if there are no partner files, and in place of the machine-wide partners and adapters. Even an
-/// empty configuration finds the machine-wide files, and cannot tell whether a real hub uses them.
+/// Switches a demo or sandbox to the built-in example files if it has no partner files, or if its partners or adapters are the
+/// machine-wide ones under `machine`. Even an empty configuration finds the machine-wide files, and cannot tell whether a real
+/// hub uses them.
 fn choose_files(config: &mut Config, machine: &Path) -> Result<(), Fault> {
     if is_same(&config.paths.partners, &machine.join("partners")) {
         config.paths.partners = assets::examples()?;
@@ -74,8 +75,8 @@ fn choose_files(config: &mut Config, machine: &Path) -> Result<(), Fault> {
     assets::with_examples(config)
 }
 
-/// Fails if the partner files or variables belong to an installed hub that has run, because they point to real systems. A
-/// developer's own files and variables are allowed.
+/// Fails if the partner files or variables in a demo's or sandbox's `config` belong to an installed hub that has run, because
+/// they point to real systems. A developer's own files and variables are allowed.
 async fn no_real_addresses(global: &Global, config: &Config) -> Result<(), Fault> {
     let has_addresses = !config.env.is_empty() || has_partners(&config.paths.partners);
     // The data that `serve` leaves in a source checkout does not count as an installation.
@@ -108,13 +109,14 @@ fn real_hub_error(message: &str) -> Fault {
     )
 }
 
-/// Builds the error for a configured database that cannot be checked. The trial never opens that database itself, so nothing
-/// else would stop it.
+/// Builds the error that stops a demo or sandbox when the configured hub's database cannot be checked for earlier runs. The
+/// demo or sandbox never opens that database itself, so nothing else would stop it.
 fn unverifiable_hub_error(error: &db::Error) -> Fault {
     real_hub_error(&format!("the settings belong to a hub whose database cannot be checked for earlier runs ({error})"))
 }
 
-/// Returns the configuration that `serve` would use, if its database differs from the trial's.
+/// Returns the configuration that `civilhub serve` would use. Returns `None` if it cannot be loaded, or if it has the same
+/// database as `trial`, the configuration of a demo or sandbox.
 fn configured_hub(global: &Global, trial: &Config) -> Option<Config> {
     Config::load(global.config.as_deref(), None).ok().filter(|other| other.store_url() != trial.store_url())
 }
@@ -127,8 +129,8 @@ fn has_partners(folder: &Path) -> bool {
     files::text_file::tomls(folder).is_ok_and(|files| !files.is_empty())
 }
 
-/// Returns whether a real hub has run on the configured database. A trial's database is either in the trial's folder or
-/// matches the keys stored there.
+/// Returns whether a real hub, rather than a demo or sandbox, has run on the configured database. A database belongs to a demo
+/// or sandbox if it is in its data folder or matches the keys stored there.
 async fn has_real_hub_run(config: &Config) -> Result<bool, db::Error> {
     let is_marked = was_used_by_trial(&config.hub.data);
     if (is_marked && config.store.url.is_empty()) || !doctor::has_run(&config.store_url()).await? {
@@ -147,8 +149,9 @@ async fn keys_match(config: &Config) -> bool {
     matches
 }
 
-/// Uses a sandbox's own partner files when a command targets its database, whatever the configuration says. This applies only
-/// with `--data`, because the configured folder belongs to the real hub, even if a sandbox once ran there.
+/// Points `config` at a sandbox's own partner files when a command targets the sandbox's database, overriding the configured
+/// partners. This applies only with `--data`, because the configured data folder belongs to the real hub, even if a sandbox
+/// once ran there.
 pub(super) fn follow_sandbox(global: &Global, config: &mut Config) {
     let sandbox_partners = config.hub.data.join("partners");
     if global.data.is_some()
@@ -172,8 +175,8 @@ fn was_used_by_trial(data: &Path) -> bool {
     data.join(DEMO_LOCK).exists() || is_sandbox(data)
 }
 
-/// Recognises a sandbox folder by its `partners` folder and empty `adapters` folder. Partner files alone are not enough,
-/// because a real hub may keep them there too.
+/// Returns whether `data` is the data folder of a sandbox, recognised by a `partners` folder and an empty `adapters` folder.
+/// Partner files alone are not enough, because a real hub may keep them there too.
 fn is_sandbox(data: &Path) -> bool {
     let has_no_adapter = std::fs::read_dir(data.join("adapters")).is_ok_and(|mut entries| entries.next().is_none());
     data.join("partners").is_dir() && has_no_adapter

@@ -198,8 +198,8 @@ async fn appeals(
     Ok(output::exit_code_for(found.iter().any(|row| row["state"] == "OPEN")))
 }
 
-/// Adds the `reason` to each appeal of a request, after recording the access in the ledger. A reason that has been destroyed
-/// is null.
+/// Adds the household's stated `reason` to each appeal in `found`, the appeals against one asset verification request, after
+/// logging the access in the audit log. A reason that has been destroyed is null.
 async fn add_reasons(verifications: &VerificationStore, request: &str, found: &mut [Value]) -> Result<(), Fault> {
     let mut reasons = appeal::reasons(verifications, request).await.map_err(|error| error.fault())?;
     if !reasons.is_empty() {

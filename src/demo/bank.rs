@@ -25,7 +25,8 @@ const PARTNER: &str = "bank-jlbank.toml";
 /// Mailbox settings with a huge capacity, because nobody empties mailboxes in a demo.
 const UNLIMITED_MAILBOX: &str = "kind = \"mailbox\"\ncapacity = 100_000_000";
 
-/// Copies the partner files to `<data>/partners`, replacing the bank's URL with the stub's.
+/// Copies the partner files in `from` to `<data>/partners`, adapted for the demo, and returns that folder. The demo bank's
+/// webhook URL is replaced with the address `stub`.
 pub fn partners(from: &Path, data: &Path, stub: SocketAddr) -> std::io::Result<PathBuf> {
     let to = data.join("partners");
     std::fs::create_dir_all(&to)?;
@@ -40,8 +41,9 @@ pub fn partners(from: &Path, data: &Path, stub: SocketAddr) -> std::io::Result<P
     Ok(to)
 }
 
-/// Rewrites a partner file for the demo, lifting the rate and capacity limits of the stub and of mailboxes. A whole
-/// province's records would otherwise wait for hours.
+/// Returns the text of a partner file rewritten for the demo. If `stub` is given, the partner's webhook points to that address.
+/// Rate and capacity limits are lifted for that partner and for mailboxes, because a whole province's records would otherwise
+/// wait for hours.
 fn for_the_demo(file: &str, stub: Option<SocketAddr>) -> String {
     let is_mailbox =
         |line: &str| line.split_once('=').is_some_and(|(key, value)| (key.trim(), value.trim()) == ("kind", "\"mailbox\""));

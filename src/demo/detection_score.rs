@@ -46,7 +46,8 @@ struct PlantedErrors {
     true_positives: usize,
 }
 
-/// Scores each system that the hub reads, by matching its dead letters with the planted errors.
+/// Measures error detection for each source system that has an adapter, by matching its dead letters with the errors that the
+/// simulator planted in the province under `dir`.
 ///
 /// # Errors
 /// The ground truth file or the database cannot be read.
@@ -109,8 +110,9 @@ impl PlantedErrors {
         }
     }
 
-    /// Finds the planted row whose key appears in a dead letter's body. Among several with the same key, it prefers the first
-    /// unmatched one.
+    /// Returns the index of the planted error whose row key appears in a dead letter's `body`, preferring an error that is not
+    /// matched yet. If the body is a raw source row, only errors planted in the source object (table or file pattern) `object`
+    /// count.
     fn by_body(&self, object: &str, body: &Value) -> Option<usize> {
         let record = body.pointer("/data/record");
         let candidates: Vec<usize> = keys(record.unwrap_or(body))
@@ -135,7 +137,8 @@ impl PlantedErrors {
     }
 }
 
-/// Returns the candidate keys of a row or record: its top-level values and the known composite keys.
+/// Returns the strings that could be the key of a source row or mapped record: its top-level strings and numbers, and the two
+/// composite keys that the simulated systems use.
 fn keys(row: &Value) -> Vec<String> {
     let text = |name: &str| row[name].as_str().map_or_else(|| row[name].to_string(), str::to_owned);
     let values = row.as_object().into_iter().flatten().filter_map(|(_, value)| match value {

@@ -22,7 +22,8 @@ const FILES: [&str; 10] = [
     "grassroots-registry",
 ];
 
-/// Writes the exports under `dir`, unless an earlier run of the same size and seed has done so.
+/// Writes the exports of a simulated province under `dir` and returns their summary, or `None` if an earlier run with the same
+/// `persons` and `seed` already wrote them. `progress` receives the number of persons generated so far.
 pub async fn write(
     dir: &Path,
     persons: u64,

@@ -28,7 +28,8 @@ const DATABASES: [(&str, &str); 8] = [
     (social_org::SLUG, social_org::DATABASE),
 ];
 
-/// Starts the mock servers. Returns them with the values for the `${NAME}` variables in the adapter files.
+/// Starts mock HTTP and SOAP servers for the simulated source systems in `dir`. Returns the servers, and the names and values
+/// of the `${NAME}` variables that the adapter files need.
 pub async fn start(dir: &Path) -> Result<(Vec<MockServer>, Vec<(String, String)>), Error> {
     let mut values = Vec::new();
     for (slug, file) in DATABASES {
@@ -56,7 +57,8 @@ pub async fn start(dir: &Path) -> Result<(Vec<MockServer>, Vec<(String, String)>
     Ok((mocks, values))
 }
 
-/// Posts the bodies of all webhooks that the hub has an adapter for, one system after the other.
+/// Posts the simulated webhook bodies in `dir` to the hub at the URL `base`, one source system after the other. Skips systems
+/// that have no adapter in `adapters`.
 pub async fn push(dir: &Path, base: &str, adapters: &[Arc<AdapterSpec>]) -> Result<(), Error> {
     for webhook in WEBHOOKS {
         if adapters.iter().any(|adapter| adapter.slug.as_str() == webhook.slug) {
@@ -66,7 +68,7 @@ pub async fn push(dir: &Path, base: &str, adapters: &[Arc<AdapterSpec>]) -> Resu
     Ok(())
 }
 
-/// Builds a variable name, such as `ASSIST_HALL_URL` for `assist-hall`.
+/// Builds a variable name from a system's slug and a suffix: `assist-hall` and `URL` give `ASSIST_HALL_URL`.
 fn variable(slug: &str, suffix: &str) -> String {
     format!("{}_{suffix}", slug.replace('-', "_").to_uppercase())
 }

@@ -107,7 +107,8 @@ pub fn xml(text: &str, row: &str) -> RowCount {
     }
 }
 
-/// Parses a SOAP envelope with `quick-xml`, and then the XML document embedded in it.
+/// Parses a SOAP envelope with `quick-xml`, then parses the XML document embedded in its CDATA section and counts the elements
+/// named `row`.
 pub fn soap(bytes: &[u8], row: &str) -> RowCount {
     let text = std::str::from_utf8(bytes).map_err(|_| not_measured("a page is not UTF-8"))?;
     let mut reader = Reader::from_str(text);

@@ -41,8 +41,8 @@ pub fn csv(sample: &[u8], rows: u64) -> Result<File, Fault> {
 /// A field's byte range, as start and exclusive end.
 pub type ByteRange = (usize, usize);
 
-/// Generates a fixed-width file with a header. `count` and `sum` locate the header's control totals, and `amount` locates the
-/// amount in detail lines.
+/// Generates a fixed-width file of about `rows` rows by repeating the sample's detail lines. `count` and `sum` locate the
+/// header's control totals, and `amount` locates the amount in detail lines.
 pub fn fixed(sample: &[u8], rows: u64, [count, sum, amount]: [ByteRange; 3]) -> Result<File, Fault> {
     let lines = lines(sample);
     let [header, data @ ..] = lines.as_slice() else { return Err(not_measured("a sample has no rows")) };
@@ -59,7 +59,7 @@ pub fn fixed(sample: &[u8], rows: u64, [count, sum, amount]: [ByteRange; 3]) -> 
     Ok((bytes, all))
 }
 
-/// Generates a dBase table.
+/// Generates a dBase table of about `rows` rows by repeating the sample table's records.
 pub fn dbf(sample: &[u8], rows: u64) -> Result<File, Fault> {
     let number = |at: usize| sample.get(at..at + 2).map(|bytes| usize::from(u16::from_le_bytes([bytes[0], bytes[1]])));
     let (Some(header), Some(length)) = (number(8), number(10)) else { return Err(not_measured("a sample is not a dBase table")) };
@@ -96,7 +96,8 @@ pub fn zip(table: &[u8], memos: &[u8], rows: u64) -> Result<File, Fault> {
     Ok((archive.bytes(), count))
 }
 
-/// Generates a workbook whose cells are the strings of decoded rows.
+/// Generates a workbook with one sheet called `name`, repeating the decoded rows in `data` as text cells until it has about
+/// `rows` rows.
 pub fn xlsx(data: &[Value], name: &str, rows: u64) -> Result<File, Fault> {
     let columns: Vec<&str> =
         data.first().and_then(Value::as_object).into_iter().flatten().map(|(name, _)| name.as_str()).collect();
@@ -165,7 +166,7 @@ pub fn pages(sample: &[u8], items: &str, rows: u64) -> Result<Vec<File>, Fault> 
     Ok(pages)
 }
 
-/// Generates an NDJSON file.
+/// Generates an NDJSON file of about `rows` rows by repeating the sample's lines.
 pub fn ndjson(sample: &[u8], rows: u64) -> Result<File, Fault> {
     let lines = lines(sample);
     let times = repeat_count(lines.len(), rows)?;

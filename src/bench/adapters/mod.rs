@@ -95,8 +95,8 @@ pub fn formats() -> impl Iterator<Item = &'static str> {
     subjects::ALL.iter().map(|plan| plan.format)
 }
 
-/// Runs the benchmark, creating its database in `folder`. It blocks for seconds, and needs a Tokio runtime for reading the
-/// database.
+/// Measures each requested input format with the baseline library, the decoder and the full pipeline, creating a SQLite
+/// database in `folder`. It blocks for seconds, and needs a Tokio runtime for reading the database.
 ///
 /// # Errors
 /// [`NOT_MEASURED`].
@@ -124,7 +124,8 @@ fn measure(subjects: &[Subject], rounds: usize) -> Result<Vec<FormatResult>, Fau
 }
 
 impl Subject {
-    /// Runs one reader and returns its rows per CPU second.
+    /// Runs `reader` over the generated input and returns its rows per CPU second. Fails if it does not read exactly the
+    /// expected number of rows.
     fn timed(&self, reader: impl Fn(&Self) -> RowCount) -> Result<f64, Fault> {
         let started = cpu_time();
         let rows = reader(self)?;

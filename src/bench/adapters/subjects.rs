@@ -198,14 +198,15 @@ fn sql(context: &FixtureContext<'_>) -> Result<Parts, Fault> {
     Ok((rows, bytes, bare, decode))
 }
 
-/// Returns the decoder of a file-based adapter object.
+/// Returns the decoder configured for the benchmarked source object (one file pattern of an adapter).
 fn format(context: &FixtureContext<'_>) -> Result<Arc<dyn Format>, Fault> {
     let mut options = context.object.options.clone();
     load::strip(&mut options);
     Ok(parse_file_options(&options).map_err(first_or("the options are invalid"))?.format)
 }
 
-/// Builds the readers for a file that is verified and then decoded, as in a drop folder.
+/// Builds the baseline reader and the decoder run for a generated file. The decoder verifies the whole file before it reads
+/// rows, as it does for a drop folder.
 fn file_of(
     context: &FixtureContext<'_>,
     (bytes, rows): File,
@@ -237,7 +238,8 @@ fn row_of(object: &str, file: String, row: DecodedRow) -> Row {
 /// The rows of one page, each a value or its errors.
 type PageRows = Vec<Result<Value, Vec<Fault>>>;
 
-/// Builds the readers for a service's pages, which are read in sequence.
+/// Builds the baseline reader and the decoder run for generated API response pages. `bare` counts one page's rows with the
+/// library alone, and `read` decodes one page as the hub does.
 fn pages_of(
     context: &FixtureContext<'_>,
     pages: Vec<File>,

@@ -18,7 +18,8 @@ use sources::{Error, ObjectOptions, Position, sql};
 /// Rows per read, matching the `router.batch` that the hub's adapters request.
 const BATCH: usize = 2048;
 
-/// Creates the table by repeating the sample's rows, each with a unique key and modification time.
+/// Creates a SQLite table of `rows` rows by repeating `data`, and returns the row count. Each row gets a unique value in the
+/// `key` column and in the modification time column `changed`.
 pub async fn create(path: &Path, table: &str, data: &[Value], [key, changed]: [&str; 2], rows: u64) -> RowCount {
     let failed = |_| not_measured("cannot create the database");
     let first = data.first().and_then(Value::as_object).ok_or_else(|| not_measured("a sample has no rows"))?;
@@ -46,7 +47,7 @@ pub async fn create(path: &Path, table: &str, data: &[Value], [key, changed]: [&
     Ok(rows)
 }
 
-/// Returns a timestamp in PostgreSQL's format, one second later for each row.
+/// Returns the timestamp `number` seconds after the start of 2016, in PostgreSQL's format.
 fn moment(number: u64) -> String {
     let moment = datetime!(2016-01-01 00:00 +8) + Duration::seconds(i64::try_from(number).unwrap_or_default());
     clock::rfc3339(moment).replace('T', " ")
@@ -67,7 +68,7 @@ pub async fn bare(path: &Path, table: &str, [key, changed]: [&str; 2]) -> RowCou
     Ok(count)
 }
 
-/// Reads the table in batches through the hub's SQL source.
+/// Reads the SQLite table at `path` in batches through the hub's SQL source, and passes every row to `each`.
 pub async fn read(
     spec: &AdapterSpec,
     object: &ObjectOptions,

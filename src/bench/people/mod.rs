@@ -52,7 +52,8 @@ pub struct People {
     pub namesakes: Vec<(u64, u64)>,
 }
 
-/// Generates `records` records in random order.
+/// Generates `records` person records with data entry errors, in random order, each labelled with the true person that it
+/// describes.
 pub fn draw(records: usize, seed: u64) -> People {
     let (geography, homes) = (Geography::load(), DivisionNames::load());
     let mut people = People::default();
@@ -104,7 +105,7 @@ fn add_records(person: &Person, index: usize, family: &Family, home: &Home, seed
     }
 }
 
-/// Picks the one to six systems in which a person appears.
+/// Randomly picks the names of the one to six simulated source systems in which a person appears.
 fn systems(random: &mut Random) -> Vec<&'static str> {
     let count = match random.below(100) {
         0..25 => 1,

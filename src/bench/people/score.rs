@@ -53,6 +53,7 @@ pub fn score<C: Copy + Eq + Hash>(people: &People, clusters: &[C]) -> Scores {
 }
 
 /// Returns the similarity of two clusterings of the same records, as the F1 score over pairs of records that share a cluster.
+/// Each slice gives every record's cluster, in the same order.
 pub fn agreement<C: Copy + Eq + Hash>(one: &[C], other: &[C]) -> f64 {
     let (mut left, mut right, mut both) = (HashMap::new(), HashMap::new(), HashMap::new());
     for (one, other) in one.iter().zip(other) {

@@ -35,8 +35,8 @@ pub(super) const LOOK_ALIKES: [(char, char); 10] = [
     ('洋', '祥'),
 ];
 
-/// Swaps the characters of the first pair in `table` that occurs in the given name. Returns the name unchanged if there is
-/// none.
+/// Simulates a typo: finds the first character pair in `table` that occurs after the first character of `name`, and swaps the
+/// pair's characters throughout. Returns the name unchanged if no pair occurs.
 pub(super) fn exchange(name: &str, table: &[(char, char)]) -> String {
     let found = table.iter().find(|(from, to)| name.chars().skip(1).any(|c| c == *from || c == *to));
     let Some((from, to)) = found else { return name.to_owned() };

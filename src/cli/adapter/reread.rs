@@ -77,7 +77,8 @@ pub(super) struct AuditArgs {
     format: output::Format,
 }
 
-/// Compares a source with the records received from it. Exits with code 1 if any are missing.
+/// Runs `civilhub adapter audit`: reads a source system and compares its rows with the records that the hub received from it.
+/// Exits with code 1 if any record never arrived.
 pub(super) async fn audit(global: &Global, dir: &Path, args: AuditArgs) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
     let spec = Arc::new(find(dir, &args.system)?);

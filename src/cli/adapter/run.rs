@@ -145,8 +145,8 @@ impl Mapping {
         Ok(self.end())
     }
 
-    /// Warns about rows that share a key, and returns the exit code. Shared keys are not an error, because a journal lists
-    /// the same object many times.
+    /// Ends the dry run: warns about rows that have the same record key but different content, and returns exit code 1 if any
+    /// error was reported. Shared keys are not an error, because a journal lists one record many times.
     fn end(&self) -> ExitCode {
         if !self.shared.found().is_empty() {
             let message = "several rows have the same key but different content, so receivers keep only one of them. If they are not \
@@ -156,7 +156,8 @@ impl Mapping {
         output::exit_code_for(self.has_errors)
     }
 
-    /// Fetches and maps up to `limit` rows of each object, read as in the hub's first poll.
+    /// Fetches up to `limit` rows from the live system, as in the hub's first poll, and prints the mapped events and errors.
+    /// Reads the source object (table or API endpoint) named `object`, or all of them if it is `None`.
     async fn live(&mut self, config: &Config, object: Option<&str>, limit: usize) -> anyhow::Result<ExitCode> {
         let spec = self.spec.clone();
         if matches!(spec.kind, SourceKind::File | SourceKind::HttpPush) {

@@ -69,7 +69,8 @@ pub(super) fn run(global: &Global, dir: &Path, args: &Args) -> anyhow::Result<Ex
     Ok(output::exit_code_for(failed > 0 || rows.is_empty()))
 }
 
-/// Prints a failed case or check: its differing fields (`-` expected, `+` actual) and its errors.
+/// Prints a failed adapter test result, given as its JSON report row: the differing fields (`-` expected, `+` actual) and the
+/// errors.
 fn show(row: &Value) {
     let text = |name: &str| row[name].as_str().unwrap_or_default();
     output::say!("--- {} {} {} {}", text("system"), text("object"), text("case"), text("check"));
@@ -84,7 +85,8 @@ fn show(row: &Value) {
     }
 }
 
-/// Appends a line for each difference between two values. A value that only one side has is shown in full.
+/// Appends `-` (expected) and `+` (found) lines to `lines` for each difference between two JSON values, labelled with its path
+/// below `pointer`. A value that only one side has is shown in full.
 fn diff_values(pointer: &str, expected: &Value, found: &Value, lines: &mut Vec<String>) {
     match (expected, found) {
         _ if expected == found => {}
@@ -101,7 +103,8 @@ fn diff_values(pointer: &str, expected: &Value, found: &Value, lines: &mut Vec<S
     }
 }
 
-/// Runs the checks that are derived from the samples.
+/// Runs the conformance checks that are derived from the adapter's golden samples. With `counts_cases`, also checks that the
+/// adapter has enough sample cases.
 fn derived_checks(spec: &AdapterSpec, registry: &SchemaRegistry, counts_cases: bool) -> Vec<CheckResult> {
     let mut checks = conformance::run_checks(spec, registry);
     if counts_cases {

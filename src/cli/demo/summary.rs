@@ -45,7 +45,8 @@ fn verdict_table(verdicts: &[detection_score::DetectionScore]) -> comfy_table::T
     output::table(["system", "planted", "refused", "precision", "recall"], rows)
 }
 
-/// Returns the id of a delivered event, preferably a payment delivered to a partner.
+/// Picks the id of a delivered event for the demo's example trace, preferably a payment delivered to a partner other than the
+/// data lake. Returns `None` if no delivery is found.
 async fn example(store: &db::Store) -> Result<Option<String>, db::Error> {
     let mut any = None;
     for chain in ledger::page::chains(store).await? {

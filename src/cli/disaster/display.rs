@@ -21,7 +21,7 @@ pub(super) fn parse_time(text: Option<&str>) -> Result<i64, Fault> {
     parsed.map_err(|_| Fault::new(NO_EVENT, "the time is invalid").expected("2017-07-15T10:00:00+08:00"))
 }
 
-/// Normalises the code of a current or former division to twelve digits.
+/// Normalises the code of a current or former administrative division to twelve digits. Fails if the division is unknown.
 fn full_division_code(code: &str) -> Result<String, Fault> {
     let known = division::normalise(code).map_err(|_| Fault::new(NO_EVENT, "there is no such division"))?;
     Ok(pad_division_code(&known))

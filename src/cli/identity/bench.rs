@@ -45,7 +45,8 @@ pub(in crate::cli) struct Args {
     format: output::Format,
 }
 
-/// Benchmarks person resolution against a database, as the router performs it.
+/// Benchmarks matching generated records to persons in the database at `url`, as the router does it, and prints speed and
+/// quality.
 async fn index(args: &Args, url: &str) -> anyhow::Result<ExitCode> {
     let bar = indicatif::ProgressBar::new(args.records as u64);
     let indexing = indexing::run(url, args.records, args.seed, args.batch, &|done| bar.set_position(done as u64)).await?;
@@ -120,7 +121,8 @@ pub(in crate::cli) async fn run(args: &Args) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the matching quality for several populations, in both streaming and batch mode.
+/// Generates one population for each seed in `--seeds` and prints the quality of person matching on it, both one record at a
+/// time and as a whole file.
 fn seeds(args: &Args, rules: &Rules, model: &Model) -> anyhow::Result<ExitCode> {
     let (mut rows, mut all) = (Vec::new(), Vec::new());
     for seed in &args.seeds {

@@ -20,7 +20,8 @@ use model::event::PersonKey;
 /// The record ids of each person.
 type Members<'a> = HashMap<&'a PersonKey, Vec<&'a str>>;
 
-/// Matches records one at a time in a temporary database, and writes the same output files as batch matching.
+/// Matches records to persons one at a time in a temporary database, as a running hub would. Writes the cluster CSV to
+/// `output`, and the review tasks to `review` if given, in the same formats as batch matching.
 pub(super) async fn run(
     rules: &Rules,
     model: &Model,

@@ -43,7 +43,8 @@ struct List {
 }
 
 impl List {
-    /// Returns whether these options allow interactive mode. Only open review tasks can be answered.
+    /// Returns whether the options allow prompting for decisions: they select open review tasks, the only ones that can be
+    /// decided, and ask for neither `--list` nor JSON output.
     fn allows_interactive(&self) -> bool {
         self.state == "open" && !self.list && !self.format.is_json()
     }
@@ -159,7 +160,8 @@ async fn show(service: &StewardshipService, id: &str, plain: bool, format: outpu
     Ok(ExitCode::SUCCESS)
 }
 
-/// Records the access in the audit log. Must be called before the two sides are shown unmasked.
+/// Writes to the audit log that the current user views the personal data of the one or two persons in a review task. Must be
+/// called before that data is shown unmasked.
 async fn audit_review_access(service: &StewardshipService, item: &ReviewTask) -> anyhow::Result<()> {
     let keys = [item.person_key.as_str(), item.other_key.as_str()];
     let subjects = if item.is_about_one() { &keys[..1] } else { &keys[..] };
@@ -167,13 +169,14 @@ async fn audit_review_access(service: &StewardshipService, item: &ReviewTask) ->
     Ok(audit::record_access(&service.store, &service.keys, &access).await?)
 }
 
-/// Formats a weight in tenths of a bit as signed bits, such as `+1.5`.
+/// Formats a person matching weight, given in tenths of a bit of evidence, as a signed decimal: 15 becomes `+1.5`.
 fn tenths(tenths: i64) -> String {
     let sign = if tenths < 0 { '-' } else { '+' };
     format!("{sign}{}.{}", tenths.abs() / 10, tenths.abs() % 10)
 }
 
-/// Prints a review task field by field: both values, the comparison result and its weight.
+/// Prints an identity review task: each field's values on both sides, their comparison and match weight, then the source
+/// records. Values are masked unless `plain` is set. Adds a warning if `obsolete` says why the task is out of date.
 fn print(sides: &ReviewSides, obsolete: Option<ObsoleteReason>, plain: bool) {
     let item = &sides.item;
     output::say!("Review {}: {}, {:.1} bits ({})", item.id, item.reason, item.bits, item.model);
@@ -210,7 +213,8 @@ async fn decide(service: &StewardshipService, decision: Decision, answer: Answer
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prompts for a decision on each open review task in turn.
+/// Shows each open identity review task in turn, prompts for a decision and a reason, and applies the decision. `about` selects
+/// one kind of task, and `plain` shows personal values unmasked.
 async fn review_interactively(service: &StewardshipService, about: Option<&str>, plain: bool) -> anyhow::Result<ExitCode> {
     let items = service.index.reviews(Some("open"), about, i64::MAX).await.map_err(|error| error.fault())?;
     output::say!("{} review tasks are open", items.len());

@@ -43,18 +43,20 @@ impl Table {
         Some(Self { form, head })
     }
 
-    /// Chooses the matching rules as for JSON input: by the field names, and by whether the text contains Chinese.
+    /// Chooses the built-in person matching rules for this CSV input, by its column names and by whether its leading text
+    /// contains Chinese, as is done for JSON input.
     pub(super) fn rules(&self) -> Result<Rules, Fault> {
         input::detect_rules(format!("{}\n{}", self.full_record(), self.head).as_bytes())
     }
 
-    /// Builds a JSON record with a dummy value in every column.
+    /// Returns a JSON object, as text, with a dummy value for every column of the CSV header.
     fn full_record(&self) -> String {
         let fields: BTreeMap<&str, &str> = self.form.header.iter().map(|name| (name.as_str(), "x")).collect();
         json!(fields).to_string()
     }
 
-    /// Reads all rows. Invalid rows are skipped and reported in the result.
+    /// Reads all CSV rows as person records, mapping columns to fields with `names`. Invalid rows are skipped and reported in
+    /// the result. Fails if the header has no known field.
     pub(super) fn read(&self, names: &FieldMapping, mut reader: impl Read) -> Result<Input, Fault> {
         // Without a known field, every row would become an empty person. The error does not quote the header, because the
         // first line may be personal data.

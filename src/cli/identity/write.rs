@@ -80,7 +80,8 @@ pub(super) fn will_be_same(one: &Path, other: &Path) -> bool {
     is_same(one, other) || resolved(one).is_some_and(|one| resolved(other) == Some(one))
 }
 
-/// Returns the path of the explanation file for an output file.
+/// Returns the path of the file that `--explain` writes: `<output>.explain.ndjson`, or `explain.ndjson` if the output is `-`
+/// (standard output).
 pub(super) fn explanations_beside(output: &Path) -> PathBuf {
     match output.to_str() {
         Some("-") => PathBuf::from("explain.ndjson"),
@@ -94,7 +95,8 @@ pub(super) fn text(path: &Path, text: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Writes `record_id,cluster_id` rows in input order.
+/// Writes a CSV file with one `record_id,cluster_id` row per input record, in input order. Records that were matched to the
+/// same person share a cluster id.
 pub(super) fn clusters(path: &Path, raws: &[RawRecord], clusters: &Clusters) -> anyhow::Result<()> {
     let pairs = raws.iter().zip(clusters.ids(raws)).map(|(raw, cluster)| [raw.id.as_str(), cluster]);
     rows(path, CLUSTERS, pairs)
@@ -125,7 +127,8 @@ fn escape_formula(text: &str) -> Cow<'_, [u8]> {
     }
 }
 
-/// Writes one JSON line per review task, with the record ids of both sides and the evidence.
+/// Writes one JSON line to `path` for each match that needs manual review, with the record ids of both persons and the match
+/// weight of each field.
 pub(super) fn questions(path: &Path, raws: &[RawRecord], clusters: &Clusters) -> anyhow::Result<()> {
     let members = clusters.members();
     let ids = |person: u32| -> Vec<&str> {
@@ -141,7 +144,8 @@ pub(super) fn questions(path: &Path, raws: &[RawRecord], clusters: &Clusters) ->
     self::lines(path, lines)
 }
 
-/// Writes one JSON line per record that explains how it was matched to its person.
+/// Writes the explanation file that accompanies `output`, with one JSON line per record that says how it was matched to its
+/// person: by resident ID number, by weighted field evidence, or as a new person.
 pub(super) fn explanations(output: &Path, raws: &[RawRecord], clusters: &Clusters) -> anyhow::Result<()> {
     let path = explanations_beside(output);
     let ids = clusters.ids(raws);
@@ -163,7 +167,7 @@ fn fields(clusters: &Clusters, score: &Score) -> Vec<Value> {
     fields.map(|(field, level, weight)| json!({"field": field, "level": level, "bits": bits(weight)})).collect()
 }
 
-/// Rounds a weight to one decimal place.
+/// Rounds a person matching weight, measured in bits of evidence, to one decimal place.
 fn bits(bits: f32) -> f64 {
     (f64::from(bits) * 10.0).round() / 10.0
 }

@@ -48,13 +48,15 @@ impl Access {
 }
 
 impl SigningClient {
-    /// Derives a secret from the private key. The same key and purpose always give the same secret.
+    /// Derives a 32-byte secret for `purpose` by hashing it with the partner's private key. The same key and purpose always
+    /// give the same secret.
     pub fn derived(&self, purpose: &str) -> [u8; 32] {
         use sha2::{Digest, Sha256};
         Sha256::new().chain_update(purpose).chain_update([0]).chain_update(self.secret.expose_secret().trim()).finalize().into()
     }
 
-    /// Sends a signed request and returns the JSON response. Retryable errors are retried with the same `idempotency_key`.
+    /// Sends a signed request to the partner API and returns the JSON response. Errors that the hub marks as retryable are
+    /// retried with the same `idempotency_key`, up to `MAX_ATTEMPTS` attempts in all. Any other non-2xx response fails at once.
     pub async fn signed_request(
         &self,
         method: &str,

@@ -94,7 +94,8 @@ fn explain(definitions: &HubDefinitions, partner: &Partner, event: &Event, today
     result
 }
 
-/// Explains why no agreement allows the record to be delivered.
+/// Returns a message that explains why none of the partner's sharing agreements allows a record to be delivered. `evaluated`
+/// holds the agreements on `dataset`, each with the result of checking the record against it.
 fn no_delivery_reason(evaluated: &[&(&Agreement, AgreementVerdict)], dataset: &str) -> String {
     match evaluated {
         [] => format!("the partner has no agreement on `{dataset}`"),
@@ -106,7 +107,8 @@ fn no_delivery_reason(evaluated: &[&(&Agreement, AgreementVerdict)], dataset: &s
     }
 }
 
-/// Returns the delivered fields with their form and value, and the withheld fields with the reason.
+/// Returns two lists of JSON rows for a record that would be delivered under `agreement`: the delivered fields with their form
+/// (such as plain or masked) and value, and the withheld fields with the reason.
 fn describe_fields(
     definitions: &HubDefinitions,
     dataset: &str,
@@ -147,7 +149,8 @@ fn name_zh(definitions: &HubDefinitions, dataset: &str, field: &str) -> Option<S
     schema_field(definitions, dataset, field).map(|found| found.name_zh.clone()).filter(|name| !name.is_empty())
 }
 
-/// Returns the value at a dotted path. For arrays, returns the values from all elements.
+/// Returns the value at the dotted path `field` in `record`, or `None` if it is absent. Where the path crosses an array,
+/// returns an array of the values from all elements.
 fn look_up(record: &Value, field: &str) -> Option<Value> {
     if let Value::Array(items) = record {
         let found: Vec<Value> = items.iter().filter_map(|item| look_up(item, field)).collect();

@@ -97,8 +97,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
 }
 
-/// Exports a partner's data key. It creates the file, records the export in the ledger, and only then writes the key. So a
-/// file that cannot be created leaves no ledger entry, and no key is exported without one.
+/// Writes to `out` the key with which a partner decrypts its encrypted fields. It creates the file, logs the export in the
+/// audit log, and only then writes the key. So a file that cannot be created leaves no audit entry, and no key is exported
+/// without an entry.
 async fn data_key(global: &Global, partner: &str, out: &Path) -> anyhow::Result<ExitCode> {
     // Opening the identity service rejects another hub's key file, which would yield a key that decrypts nothing.
     let (service, mut config) = (global.identity_service().await?, global.config()?);

@@ -29,8 +29,8 @@ pub(super) fn run(definitions: &HubDefinitions, format: output::Format) -> anyho
     Ok(())
 }
 
-/// Returns a partner's warnings: agreements that have expired or expire within thirty days, hidden numbers that other fields
-/// reveal, and reasons why queries cannot be answered.
+/// Returns warnings about a partner's configuration: sharing agreements that have expired or expire within thirty days, hidden
+/// personal numbers that other delivered fields reveal, and reasons why the partner cannot answer verification queries.
 pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
     let expiry_warning = |agreement: &Agreement| {
         let (days_left, last) = (agreement.days_left(today), clock::iso_date(agreement.valid_to));
@@ -54,7 +54,7 @@ pub(in crate::cli) fn warnings(partner: &Partner, today: Date) -> Vec<String> {
         .collect()
 }
 
-/// Returns the current or future agreement that expires first.
+/// Returns the partner's current or future sharing agreement that expires first, or `None` if all have expired.
 fn next_to_expire(partner: &Partner, today: Date) -> Option<&Agreement> {
     let unexpired = partner.agreements.iter().filter(|agreement| agreement.days_left(today) >= 0);
     unexpired.min_by_key(|agreement| agreement.valid_to)

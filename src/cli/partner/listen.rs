@@ -96,7 +96,8 @@ async fn forward_events(partner: &SigningClient, receiver: &LocalReceiver, once:
     }
 }
 
-/// Posts an event to the local program, retrying with exponential backoff until it is accepted.
+/// Posts the event in a mailbox entry to the local program as a signed webhook call, retrying with exponential backoff until it
+/// is accepted. If the hub withheld the event, only prints the reason.
 async fn forward_event(receiver: &LocalReceiver, entry: &Value) {
     let event = &entry["event"];
     let text = |name: &str| event[name].as_str().unwrap_or_default();

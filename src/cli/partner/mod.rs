@@ -159,7 +159,7 @@ fn load_definitions(config: &Config, partner: &str) -> anyhow::Result<HubDefinit
     Ok(HubDefinitions::of_partner(config, &keys_if_any(config)?, partner).map_err(Faults)?)
 }
 
-/// Loads the hub's keys, or returns dry-run keys if there is no key file yet.
+/// Loads the hub's keys. If there is no key file yet, returns the fixed placeholder keys that dry runs use.
 fn keys_if_any(config: &Config) -> anyhow::Result<Keys> {
     let file = config.key_file();
     Ok(if file.is_file() { Keys::load(&file)? } else { Keys::dry_run() })

@@ -69,7 +69,7 @@ pub(super) async fn run(global: &Global, mut args: Args) -> anyhow::Result<ExitC
     Ok(ExitCode::SUCCESS)
 }
 
-/// Uses the partner files in the data folder if there are any, as is the case for a sandbox.
+/// Points `config` at the `partners` folder inside the data folder, if it exists. A sandbox keeps its partner files there.
 pub(super) fn use_sandbox_partners(config: &mut Config) {
     let folder = config.hub.data.join("partners");
     if folder.is_dir() {
@@ -77,8 +77,9 @@ pub(super) fn use_sandbox_partners(config: &mut Config) {
     }
 }
 
-/// Copies the partner files into the sandbox. The department's files override the built-in examples, and a file named on the
-/// command line overrides both. The partner under test gets permission to request verifications, unless its file sets `may`.
+/// Copies the partner files into the sandbox folder `partners`. The department's files override the built-in examples, and a
+/// file named on the command line overrides the other two. The partner under test gets permission to request asset
+/// verifications, unless its file sets `may`.
 fn copy_partner_files(config: &Config, partners: &Path, args: &mut Args) -> anyhow::Result<()> {
     let files = |folder: &Path| files::text_file::tomls(folder).unwrap_or_default();
     let examples = assets::examples()?;
@@ -105,11 +106,11 @@ fn copy_partner_files(config: &Config, partners: &Path, args: &mut Args) -> anyh
     Ok(())
 }
 
-/// Removes the real endpoints from the file of a partner that is not under test. Otherwise the sandbox would deliver
-/// fictional records there, overwrite real queries and delete real answers.
+/// Returns the partner file `text` without its real endpoints, for a partner that is not under test. Otherwise the sandbox
+/// would deliver fictional records there, overwrite real queries and delete real answers.
 ///
-/// A bank gets the query settings of its example file, which point to its simulator. Returns `None` if `text` is not valid
-/// TOML.
+/// A bank gets the query settings from `example`, the text of its example file, which point to its simulator. Returns `None` if
+/// `text` is not valid TOML.
 fn strip_real_endpoints(text: &str, example: &str) -> Option<String> {
     let mut file: Table = text.parse().ok()?;
     let simulated = example.parse::<Table>().ok().and_then(|mut example| example.remove("query"));

@@ -7,7 +7,8 @@ use community::{CommunityServices, NO_DEPARTMENT, deadlines::DeadlineStatus, ite
 use errors::Fault;
 use model::{china::workday, clock};
 
-/// Resolves a department number or slug to its number. Returns an empty string for `None`.
+/// Returns the two-digit number of the government department whose number or slug is `name`, or an empty string for `None`.
+/// Fails if the department is unknown.
 pub(super) fn department_number(name: Option<&str>) -> Result<String, Fault> {
     let Some(name) = name else { return Ok(String::new()) };
     let unknown =

@@ -22,8 +22,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<u8>, Fault> {
     })
 }
 
-/// Parses a single record, an array, an object with an array under `cases`, or NDJSON. A malformed line affects only itself.
-/// So does an invalid array element, if the document is still JSON.
+/// Parses settlement cases or requests from a single JSON object, an array, an object with an array under `cases`, or NDJSON. A
+/// malformed line gives an error for that record only. So does an invalid array element, if the document is still JSON.
 ///
 /// # Errors
 /// The input has none of these forms.
@@ -48,7 +48,8 @@ fn listed(mut value: Value, faults: Vec<Fault>) -> impl Iterator<Item = Record> 
     list.into_iter().enumerate().map(move |(index, value)| (value, broken.remove(&index)))
 }
 
-/// Returns the first error of each element of the array at JSON pointer `at`, with its location relative to that element.
+/// Maps the index of each element of the array at JSON pointer `at` to its first error in `faults`, with the error's location
+/// made relative to that element. If `at` is `None`, the whole document is element 0.
 fn by_record(faults: Vec<Fault>, at: Option<&str>) -> BTreeMap<usize, Fault> {
     let mut first = BTreeMap::new();
     for fault in faults {
@@ -78,9 +79,9 @@ fn parse_line((number, line): (u64, &[u8])) -> Record {
     (value, faults.into_iter().next().map(|fault| fault.at_row(number)))
 }
 
-/// Returns whether input that is not valid JSON is NDJSON, meaning that some line is a record by itself. The last element of
-/// a broken multi-line array also looks like that. Such an array is recognised by its opening bracket, or by a last line of
-/// only closing brackets.
+/// Decides whether input that failed to parse as one JSON document is NDJSON, meaning that some line is a JSON object by
+/// itself. A broken multi-line array can also have such a line, but gives `false`: it is recognised by its opening bracket, or
+/// by a last line of only closing brackets.
 fn is_ndjson(bytes: &[u8]) -> bool {
     let is_record = |line: &[u8]| json::salvage(line, &LIMITS).is_ok_and(|(value, _)| value.is_object());
     let mut all = lines(bytes).map(|(_, line)| line);

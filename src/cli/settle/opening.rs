@@ -26,7 +26,7 @@ pub(super) struct Args {
     none: bool,
 }
 
-/// Next year is allowed so that a hub can be prepared to start on 1 January.
+/// Parses `--year`, from 2000 up to next year. Next year is allowed so that a hub can be prepared to start on 1 January.
 fn year(text: &str) -> Result<i32, String> {
     let last = clock::today().year() + 1;
     text.parse().ok().filter(|year| (2000..=last).contains(year)).ok_or_else(|| format!("not a year from 2000 to {last}"))

@@ -62,7 +62,8 @@ pub(super) fn policy(global: &Global) -> anyhow::Result<Policy> {
     Ok(Policy::load(&global.config()?.paths.policies.join("medical-aid.json"))?)
 }
 
-/// Opens the hub's settlement service, creating the database if necessary.
+/// Opens the medical assistance settlement service on the hub's database. For a new hub, it first creates the data folder, key
+/// file and database.
 pub(super) async fn open(global: &Global) -> anyhow::Result<SettlementService> {
     let mut config = global.config()?;
     config.settlement.is_trial = crate::cli::trial::is_trial_folder(global, &config);
@@ -100,8 +101,8 @@ pub(super) async fn run(global: &Global, args: &Run) -> anyhow::Result<ExitCode>
     Ok(output::exit_code_for(has_errors))
 }
 
-/// Returns whether every sale in a batch was recorded. A sale rejected now is not paid. Sales that were rejected originally
-/// are not part of the results.
+/// Returns `false` if the response to a `reenterSales` request lists a pharmacy sale that failed or was rejected, and so will
+/// not be paid. Sales that were rejected originally are not listed. Responses without such a list give `true`.
 fn all_sales_recorded(answer: &Value) -> bool {
     answer["results"].as_array().into_iter().flatten().all(|sale| sale["error"].is_null() && sale["state"] != "refused")
 }
@@ -168,7 +169,8 @@ fn text(object: &Map<String, Value>, field: &str) -> Result<String, Fault> {
         .ok_or_else(|| Fault::new(settlement::MISSING, "a required field is missing").at_pointer(format!("/{field}")))
 }
 
-/// Parses the lines of a daily file. Errors give only the location, because serde_json's messages may quote a value.
+/// Parses the daily reconciliation file of a hospital or pharmacy, a JSON array with one element per settlement. Errors give
+/// only the location, because serde_json's messages may quote a value.
 fn day_file(value: &Value) -> Result<Vec<SiteLine>, Fault> {
     let invalid = |expected: &str| Fault::new(BAD_REQUEST, "the daily file is invalid").expected(expected);
     let lines = value.as_array().ok_or_else(|| invalid("an array of {idem_key, aid_pay, status}"))?;

@@ -73,20 +73,22 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Returns the holder and serial of the institution's non-expiring keys under other partners. Key rotation does not retire
-/// them, because the institution may need both.
+/// Returns the holder name and serial number of each non-expiring public key that the hospital or pharmacy has under a partner
+/// other than `partner`. Key rotation does not retire these keys, because the institution may still need them alongside the new
+/// key.
 async fn keys_elsewhere(sites: &InstitutionConnections, institution: &str, partner: &str) -> Result<Vec<(String, i64)>, Fault> {
     repository::keys_under_other_partners(&sites.store, institution, partner).await.map_err(|error| error.fault())
 }
 
-/// Prints the answer and, unlike [`output::json`], fails if standard output is closed. It uses a single write, because a
-/// reader may exit after the line it needs.
+/// Prints an institution's new credentials as JSON and, unlike [`output::json`], fails if standard output is closed. It uses a
+/// single write, because a reader may exit after the line it needs.
 fn show(answer: &Value) -> std::io::Result<()> {
     std::io::stdout().lock().write_all(format!("{answer:#}\n").as_bytes())
 }
 
-/// Connects an institution and returns the credentials for its engineer. They are passed to `show` before the secret is
-/// stored.
+/// Gives a hospital or pharmacy access to the settlement service: generates its secret, registers the `public` key if given,
+/// and returns the credentials as JSON. The credentials are passed to `show` first, and the secret is stored only if that
+/// succeeds.
 pub(super) async fn connect(
     sites: &InstitutionConnections,
     institution: &str,
@@ -122,8 +124,8 @@ pub(super) async fn connect(
     Ok(credentials)
 }
 
-/// Returns advice for the operator after storing a secret failed. An unreachable database may have committed it, and another
-/// rotation would then immediately invalidate the secret in use.
+/// Returns advice for the operator after storing an institution's new secret failed with `error`. An unreachable database may
+/// have committed the secret, and another rotation would then immediately invalidate the secret in use.
 fn after_failure(error: &db::Error) -> &'static str {
     match error {
         db::Error::Unreachable(_) => {

@@ -29,7 +29,8 @@ use settings::keys::Keys;
 use versions::latest;
 
 impl BackfillJob {
-    /// Returns whether this job moves its partner to opaque keys.
+    /// Returns whether this job is a rekey, which switches its partner from the source systems' record keys to opaque keys
+    /// (pseudonyms).
     fn is_rekey(&self) -> bool {
         self.agreement == rekey::MARKER
     }
@@ -39,8 +40,9 @@ impl BackfillJob {
         clock::day_of(self.asked_at)
     }
 
-    /// Returns the reason why the job can no longer deliver everything requested, if any. Waiting would not help, because
-    /// changes in the meantime would reach the partner neither normally nor through this job.
+    /// Returns why this backfill job can no longer deliver everything requested, such as an expired agreement, or `None` if it
+    /// can continue. Waiting would not help, because records that change in the meantime would reach the partner neither
+    /// normally nor through this job.
     fn abort_reason(&self, agreements: &Agreements, today: Date) -> Option<&'static str> {
         let Some(partner) = agreements.partner(&self.partner) else { return Some("this process has no partner file for it") };
         if self.is_rekey() {
@@ -56,8 +58,8 @@ impl BackfillJob {
     }
 }
 
-/// Creates a backfill job for a running hub to execute, and records `who` in the ledger. Returns its id, or `None` if an
-/// identical job is open.
+/// Creates a backfill job for a running hub to execute, and logs the operator `who` in the audit log. Returns the job's id, or
+/// `None` if an identical job is already open.
 ///
 /// # Errors
 /// The database failed.
@@ -69,8 +71,8 @@ pub async fn create_job(store: &Store, keys: &Keys, request: &BackfillRequest, w
     Ok(id)
 }
 
-/// Inserts a job unless an identical one is open, and writes it to the ledger with the fields of `body`. The caller holds the
-/// partner's lock.
+/// Inserts a backfill job and writes an audit log entry for it that includes the fields of `body`. Returns the job's id, or
+/// `None` if an identical job is already open. The caller must hold the partner's backfill lock.
 async fn insert(tx: &mut Tx, keys: &Keys, request: &BackfillRequest, mut body: Value) -> Result<Option<String>, Error> {
     let BackfillRequest { partner, agreement, since } = request;
     let now = clock::millis();
@@ -99,8 +101,8 @@ pub async fn stop(store: &Store, partner: &str, by: Actor<'_>) -> Result<u64, Er
     tx.commit().await.map(|()| stopped)
 }
 
-/// Counts the records that a backfill would send, by dataset and agreement. Also returns the number of objects for which the
-/// hub stores only a hash.
+/// Counts the records that a backfill would send, by dataset and agreement. The `i64` is the number of records in the hub that
+/// cannot be backfilled, because only their hash is stored.
 ///
 /// # Errors
 /// The database failed.
@@ -125,8 +127,8 @@ pub async fn preview(
 /// Record counts by dataset and agreement.
 pub type Counts = std::collections::BTreeMap<(String, String), u64>;
 
-/// Turns a stored record into a backfill event for one partner, reconciled under `day`. Returns `None` if the record is older
-/// than requested.
+/// Turns a stored record into an event of backfill job `id`, addressed only to the requested partner and counted under `day` in
+/// reconciliation. Returns `None` if the hub read the record before `request.since`.
 fn backfill_event(event: Event, id: &str, day: &str, request: &BackfillRequest) -> Option<Event> {
     (event.bookdate >= request.since).then(|| Event {
         occurrence: Occurrence::derive(&event.id, &format!("backfill/{id}")),
@@ -137,8 +139,8 @@ fn backfill_event(event: Event, id: &str, day: &str, request: &BackfillRequest) 
     })
 }
 
-/// Returns the deliveries that the router would create for a record. A stored person is completed first, because a `where`
-/// condition may refer to fields that the router fills in.
+/// Returns the deliveries that the router would create today for a record. For a `person` record, it first fills in the fields
+/// that the router would add, because an agreement's `where` condition may refer to them.
 fn copies(agreements: &Agreements, event: &Event) -> Vec<Outgoing> {
     if event.dataset_name() != "person" {
         return agreements.outgoing(event, clock::today());

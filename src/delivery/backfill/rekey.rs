@@ -32,7 +32,7 @@ use versions::{latest, subjects};
 
 /// The value of the `agreement` column that marks a backfill job as a rekey.
 pub(super) const MARKER: &str = "(rekey)";
-/// The entry of [`Process::plans`] that identifies the moves which a process has loaded.
+/// The entry of [`Process::plans`] that identifies the rekeys in progress which a process has loaded.
 pub(super) const PLAN: &str = "rekey";
 
 /// The number of messages that a rekey would send for one dataset.
@@ -40,20 +40,21 @@ pub(super) const PLAN: &str = "rekey";
 pub struct Counts {
     /// Records that the partner holds under the source's key.
     pub deletes: u64,
-    /// Those of them that an agreement still covers.
+    /// How many of the deleted records an agreement still covers, so that they are sent again under the opaque key.
     pub upserts: u64,
 }
 
 /// The result of [`start`].
 #[derive(Debug)]
 pub struct Started {
-    /// The backfill that does the move. `None` if there is nothing to move.
+    /// The id of the backfill job that performs the rekey. `None` if there is nothing to rekey.
     pub backfill: Option<String>,
-    /// The datasets that it moves.
+    /// The datasets that are switched to opaque keys.
     pub datasets: Vec<String>,
 }
 
-/// Publishes through the heartbeat which moves a process has loaded.
+/// Stores in `process` a digest of the rekeys (switches of a partner to opaque record keys) that are in progress in `schemes`.
+/// The process's heartbeat then shows others that it has loaded them.
 pub fn announce(process: &mut Process, schemes: &Schemes) {
     match digest(schemes) {
         Some(digest) => process.plans.insert(PLAN.to_owned(), digest),
@@ -61,25 +62,29 @@ pub fn announce(process: &mut Process, schemes: &Schemes) {
     };
 }
 
-/// Identifies the set of moves in progress; `None` if there are none.
+/// Returns a short hash of the partner and dataset pairs that are being switched to opaque record keys, or `None` if there are
+/// none.
 pub(super) fn digest(schemes: &Schemes) -> Option<String> {
     let moving = schemes.iter().filter(|(_, scheme)| **scheme == Scheme::Moving);
     let text: String = moving.map(|((partner, dataset), _)| [partner.as_str(), "/", dataset.as_str(), "\n"].concat()).collect();
     (!text.is_empty()).then(|| hexed(&sha256(text.as_bytes())[..6]))
 }
 
-/// The moving datasets of a partner that a backfill can send. Records of the others move with their next change.
+/// Returns the datasets that are being switched to opaque record keys for the partner `slug` and that a backfill can send,
+/// because the hub stores their latest versions. Records of other datasets switch with their next change.
 pub(super) fn moving(schemes: &Schemes, slug: &str) -> Vec<String> {
     let moving = schemes.iter().filter(|((partner, _), scheme)| partner == slug && **scheme == Scheme::Moving);
     moving.map(|((_, dataset), _)| dataset.clone()).filter(|dataset| latest::keeps_dataset(dataset)).collect()
 }
 
-/// Whether the partner has an agreement in force for a dataset. Without one it can be sent no deletes.
+/// Returns whether the partner has an agreement for `dataset` that is in force on `today`. Without such an agreement, the hub
+/// cannot send it deletes under the old record keys.
 fn is_in_force(partner: &Partner, dataset: &str, today: Date) -> bool {
     partner.agreements.iter().any(|agreement| agreement.dataset == dataset && agreement.is_valid(today))
 }
 
-/// The datasets that [`start`] would move.
+/// Returns the sorted datasets that [`start`] would switch to opaque record keys for this partner: datasets whose keys reveal a
+/// withheld value, and datasets with an unfinished switch and an agreement in force.
 fn pending(partner: &Partner, schemes: &Schemes) -> Vec<String> {
     let mut datasets = moving(schemes, &partner.slug);
     datasets.retain(|dataset| is_in_force(partner, dataset, clock::today()));
@@ -88,14 +93,16 @@ fn pending(partner: &Partner, schemes: &Schemes) -> Vec<String> {
     datasets
 }
 
-/// The records among `events` that the partner holds under the source's key, according to the ledger.
+/// Keeps only the events whose record the partner `slug` still holds under the source system's key rather than an opaque key,
+/// according to the audit log.
 pub(super) async fn unmoved(store: &Store, slug: &str, mut events: Vec<Event>) -> Result<Vec<Event>, Error> {
     let objects = unmoved_objects(store, slug, &events.iter().map(Event::object_id).collect::<Vec<_>>()).await?;
     events.retain(|event| objects.binary_search(&event.object_id()).is_ok());
     Ok(events)
 }
 
-/// Returns the ids, sorted, of the objects that the partner still holds under the source's key.
+/// Returns, sorted, the record ids among `objects` that the partner `slug` still holds under the source system's key rather
+/// than an opaque key.
 pub(super) async fn unmoved_objects(store: &Store, slug: &str, objects: &[String]) -> Result<Vec<String>, Error> {
     if objects.is_empty() {
         return Ok(Vec::new());
@@ -105,7 +112,8 @@ pub(super) async fn unmoved_objects(store: &Store, slug: &str, objects: &[String
     Ok(unmoved.map(|(object, _)| object).collect())
 }
 
-/// Counts the deletes and upserts that a rekey would send, by dataset. Changes nothing.
+/// Counts, by dataset, the messages that switching a partner to opaque record keys would send: deletes under the old keys and
+/// upserts under the new keys. Changes nothing.
 ///
 /// # Errors
 /// The database failed, or the ledger's archive cannot be read.
@@ -131,10 +139,11 @@ pub async fn preview(
     Ok(counts)
 }
 
-/// Starts or resumes the move of a partner. A move that is running with the same datasets is left alone.
+/// Starts or resumes the backfill job that switches a partner to opaque record keys. A job that is already running for the same
+/// datasets is left alone.
 ///
-/// Set `is_complete` to false if the hub lacks the latest version of some records. The datasets then stay [`Scheme::Moving`], so that
-/// those records move with their next change.
+/// Set `is_complete` to false if the hub lacks the latest version of some records. The datasets then stay [`Scheme::Moving`],
+/// so that those records switch with their next change.
 ///
 /// # Errors
 /// The database failed.
@@ -163,7 +172,7 @@ pub async fn start(store: &Store, keys: &Keys, partner: &Partner, is_complete: b
     Ok(Started { backfill, datasets })
 }
 
-/// Whether the latest move of a partner ended before it was complete.
+/// Returns whether the partner `slug` is still being switched to opaque record keys although its latest rekey job has stopped.
 ///
 /// # Errors
 /// The database failed.

@@ -58,7 +58,7 @@ pub(crate) enum JobState {
 }
 
 impl JobState {
-    /// Returns the stored name.
+    /// Returns the state's name as stored in the `backfill` table.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Open => "open",
@@ -105,13 +105,13 @@ pub(crate) async fn open_jobs(store: &Store) -> Result<Vec<BackfillJob>, Error> 
     Ok(store.read(&sql, &[]).await?.iter().map(job_from_row).collect())
 }
 
-/// Returns the id of a partner's open job for this agreement.
+/// Returns the id of the partner's open backfill job for `agreement`, or `None` if there is no such job.
 pub(crate) async fn open_job_id(tx: &mut Tx, partner: &str, agreement: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT id FROM backfill WHERE partner = $1 AND agreement = $2 AND state = 'open'";
     Ok(tx.read(sql, &[partner.into(), agreement.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Returns whether there is an open backfill job that can make progress.
+/// Returns whether there is an open backfill job for a partner that is not paused.
 ///
 /// # Errors
 /// The database failed.
@@ -128,14 +128,15 @@ pub(crate) async fn stop_jobs_of(tx: &mut Tx, partner: &str) -> Result<u64, Erro
     tx.execute(sql, &[partner.into(), clock::millis().into()]).await
 }
 
-/// Stops one job.
+/// Marks the backfill job `id` as stopped.
 pub(crate) async fn stop_job(tx: &mut Tx, id: &str) -> Result<(), Error> {
     tx.execute("UPDATE backfill SET state = 'stopped', at = $2 WHERE id = $1", &[id.into(), clock::millis().into()])
         .await
         .map(drop)
 }
 
-/// Makes the newest pack the last one that a job reads, unless the job has already started. The caller holds the lock on packs.
+/// Fixes where a backfill job's scan ends: at the currently newest pack (a row of the `latest` table, holding the latest
+/// versions of several records). Does nothing if the job has already started. The caller must hold the lock on packs.
 pub(crate) async fn set_last_pack(tx: &mut Tx, id: &str) -> Result<(), Error> {
     let sql = "UPDATE backfill SET last = (SELECT COALESCE(MAX(pack), 1) FROM latest) WHERE id = $1 AND last = 0";
     tx.execute(sql, &[id.into()]).await.map(drop)
@@ -143,7 +144,7 @@ pub(crate) async fn set_last_pack(tx: &mut Tx, id: &str) -> Result<(), Error> {
 
 /// The progress of a job in one step.
 pub(crate) struct JobStep {
-    /// The position at which to resume.
+    /// The position at which to resume: a pack (a stored group of latest record versions) and the slot within it.
     pub pack: i64,
     pub slot: i64,
     /// The number of latest versions scanned and published.
@@ -153,7 +154,8 @@ pub(crate) struct JobStep {
     pub state: JobState,
 }
 
-/// Saves a step. Returns `false` if the job is done, or is no longer at the position in `job`.
+/// Saves a backfill job's new position, counts and state from `step`. Returns `false` and changes nothing if the stored job is
+/// done, or is no longer at the position in `job`.
 pub(crate) async fn advance(tx: &mut Tx, job: &BackfillJob, step: &JobStep) -> Result<bool, Error> {
     let sql = "UPDATE backfill SET pack = $2, slot = $3, seen = seen + $4, sent = sent + $5, at = $6, \
                    state = CASE WHEN state = 'open' THEN $7 ELSE state END \
@@ -172,12 +174,14 @@ pub(crate) async fn advance(tx: &mut Tx, job: &BackfillJob, step: &JobStep) -> R
     Ok(tx.execute(sql, &args).await? == 1)
 }
 
-/// Returns the id of a job's gap marker, which is a row with an empty partner.
+/// Returns the id of the extra `backfill` row, with an empty partner, whose presence marks that the job `job_id` skipped
+/// records.
 fn gap_marker_id(job_id: &str) -> String {
     format!("{job_id}/gap")
 }
 
-/// Records that a job skipped a damaged pack or lost records. This is stored because another process may finish the job.
+/// Stores a marker that a backfill job skipped records, because they were damaged or lost. The marker is in the database
+/// because another process may finish the job.
 pub(crate) async fn record_gap(store: &Store, job_id: &str) -> Result<(), Error> {
     let sql = format!(
         "INSERT INTO backfill ({COLUMNS}) VALUES ($1, '', '', '', 'stopped', 0, 0, 0, 0, 0, 0, 0) ON CONFLICT DO NOTHING"
@@ -185,12 +189,13 @@ pub(crate) async fn record_gap(store: &Store, job_id: &str) -> Result<(), Error>
     store.write(&sql, &[gap_marker_id(job_id).into()]).await.map(drop)
 }
 
-/// Returns whether a job has a gap marker.
+/// Returns whether the backfill job was marked as having skipped records.
 pub(crate) async fn has_gap(store: &Store, job_id: &str) -> Result<bool, Error> {
     Ok(!store.read("SELECT id FROM backfill WHERE id = $1", &[gap_marker_id(job_id).into()]).await?.is_empty())
 }
 
-/// Returns whether a full backfill of a partner's `agreement` was requested since `requested_since` and done since `done_since`.
+/// Returns whether the partner has a completed backfill without a start date that covers `agreement`, was requested at or after
+/// `requested_since`, and finished at or after `done_since`. Both times are in Unix milliseconds.
 pub async fn has_completed(
     store: &Store,
     partner: &str,

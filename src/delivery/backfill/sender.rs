@@ -69,7 +69,7 @@ enum StepOutcome {
 }
 
 impl BackfillSender {
-    /// Runs until cancelled.
+    /// Executes open backfill jobs until cancelled. While idle, it periodically compacts the stored latest versions of records.
     pub fn run(self, cancel: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(self.run_loop(cancel))
     }
@@ -105,7 +105,8 @@ impl BackfillSender {
         Ok(())
     }
 
-    /// Runs one step of the oldest job that can make progress.
+    /// Runs one step, such as publishing a batch of records, of the oldest open backfill job that can make progress. Returns
+    /// `Idle` if no job can. `progress_by_job` keeps this process's state for each job id between calls.
     async fn step_oldest_job(&self, progress_by_job: &mut BTreeMap<String, JobProgress>) -> Result<StepOutcome, Error> {
         let jobs = repository::open_jobs(&self.store).await?;
         let is_open = |id: &String| jobs.iter().any(|job| job.id == *id);
@@ -191,7 +192,8 @@ impl BackfillSender {
         Ok(StepOutcome::Continue)
     }
 
-    /// Returns the records of a batch that the job sends, addressed to its partner.
+    /// Returns the stored records in `batch` that the job must send, as backfill events addressed to its partner. A rekey job
+    /// selects records that the partner still holds under the source's key. Other jobs select records that an agreement covers.
     async fn select(&self, job: &BackfillJob, batch: Vec<Event>) -> Result<Vec<Event>, Error> {
         let agreement = if job.is_rekey() { String::new() } else { job.agreement.clone() };
         let (request, day) = (BackfillRequest { partner: job.partner.clone(), agreement, since: job.since.clone() }, job.day());
@@ -206,7 +208,8 @@ impl BackfillSender {
         Ok(events)
     }
 
-    /// Publishes messages and requires confirmation of all. A record that is too large for the bus becomes a dead letter.
+    /// Publishes messages to the bus, and fails unless the bus confirms all of them. A record that is too large for the bus
+    /// becomes a dead letter instead.
     async fn publish(&self, mut messages: Vec<Message>) -> Result<(), Error> {
         let mut confirms = self.bus.publish(messages.clone()).await;
         if let Some(limit) = confirms.iter().find_map(Confirm::limit) {
@@ -222,8 +225,9 @@ impl BackfillSender {
         Ok(())
     }
 
-    /// Starts a job once every router has loaded the agreement, so that later changes reach the partner through normal
-    /// routing. Returns the reason if the job must still wait.
+    /// Starts a backfill job by fixing the end of its scan, once every router has loaded the partner's agreement, so that later
+    /// changes reach the partner through normal routing. Returns `None` if the job started, or the reason why it must still
+    /// wait.
     async fn begin(&self, job: &BackfillJob, sweep: &mut latest::DamagedPackSweep) -> Result<Option<&'static str>, Error> {
         let Some(partner) = self.agreements.partner(&job.partner) else {
             return Ok(Some("this process has no partner file for it"));
@@ -272,8 +276,8 @@ impl BackfillSender {
             .map(|_| StepOutcome::Continue)
     }
 
-    /// Saves the job's new position and counts. Returns false if another process advanced it first, in which case the router
-    /// deduplicates the repeated records. A stopped job stays stopped.
+    /// Saves the job's new position and counts, and adds the sent records to reconciliation. Returns `false` if another process
+    /// advanced the job first, in which case the router deduplicates the repeated records. A stopped job stays stopped.
     async fn advance(&self, job: &BackfillJob, step: &JobStep) -> Result<bool, Error> {
         let mut tx = self.store.begin().await?;
         let moved = repository::advance(&mut tx, job, step).await?;
@@ -284,8 +288,9 @@ impl BackfillSender {
         Ok(moved)
     }
 
-    /// Advances the job once the routers have processed the batch. If the batch is dropped here, it is read again from the
-    /// job's saved position.
+    /// Checks whether the routers have processed a published batch, and if so advances its backfill job. Otherwise the batch
+    /// stays in `progress` for the next check. A batch that is missing from all queues is sent again from the job's saved
+    /// position, up to `MAX_RESENDS` times.
     async fn await_routing(&self, batch: InFlightBatch, progress: &mut JobProgress) -> Result<StepOutcome, Error> {
         if !batch.sent.is_empty() && !ledger::repository::arrival::are_all_routed(&self.store, &batch.sent).await? {
             let step = step_while_waiting(batch.began);
@@ -320,7 +325,8 @@ impl BackfillSender {
         Ok(is_reported && books::waiting(&self.store).await? == 0)
     }
 
-    /// Adds a batch to the job's progress. Returns false if another process has advanced the job in the meantime.
+    /// Advances the backfill job past `batch` and adds the batch's scanned and sent counts to it. Returns `false` if another
+    /// process has advanced the job in the meantime.
     async fn count(&self, batch: &InFlightBatch) -> Result<bool, Error> {
         let [seen, sent] = [batch.scanned, batch.sent.len()].map(|records| i64::try_from(records).unwrap_or(i64::MAX));
         let (pack, slot) = batch.buffer.resume_position();
@@ -333,7 +339,8 @@ impl BackfillSender {
     }
 }
 
-/// Returns `Busy` while a job has waited less than [`STALL_TIMEOUT`] for its batch, and then `Idle`, so that other jobs can run.
+/// Returns `Busy` if less than [`STALL_TIMEOUT`] has passed since a backfill job sent its batch at `since`. After that it
+/// returns `Idle`, so that other jobs can run.
 fn step_while_waiting(since: Instant) -> StepOutcome {
     if since.elapsed() < STALL_TIMEOUT { StepOutcome::Busy } else { StepOutcome::Idle }
 }

@@ -19,8 +19,8 @@ pub(super) const IDLE_BATCH: usize = 1_024;
 /// Extra latency that counts as negligible.
 const NEGLIGIBLE_DELAY: Duration = Duration::from_millis(10);
 
-/// A buffer of records that were decrypted from their packs but not yet sent. The router drops any that become stale while
-/// buffered.
+/// A buffer of records that were decrypted from their packs (stored groups of latest record versions) but not yet sent. The
+/// router drops any that become stale while buffered.
 pub(super) struct RecordBuffer {
     /// The buffered records with their pack and slot.
     pub(super) records: VecDeque<(i64, i64, Event)>,
@@ -30,12 +30,13 @@ pub(super) struct RecordBuffer {
 }
 
 impl RecordBuffer {
-    /// Creates an empty buffer at the job's saved position.
+    /// Creates an empty buffer that starts reading stored records at the backfill job's saved position.
     pub(super) fn at(job: &BackfillJob) -> Self {
         Self { records: VecDeque::new(), last: job.pack - i64::from(job.slot > 0), slot: job.slot }
     }
 
-    /// Reads packs until `size` records are buffered or pack `end` is reached. Returns false if it skipped a damaged pack.
+    /// Reads packs (stored groups of latest record versions) until `size` records are buffered or the pack numbered `end` has
+    /// been read. Returns `false` if it skipped a damaged pack, which it marks as damaged in the database.
     pub(super) async fn fill(&mut self, store: &Store, keys: &Keys, size: usize, end: i64) -> Result<bool, Error> {
         let mut is_complete = true;
         while self.records.len() < size {
@@ -56,7 +57,8 @@ impl RecordBuffer {
         self.records.drain(..size.min(self.records.len())).map(|(_, _, event)| event).collect()
     }
 
-    /// Returns the pack and slot at which to resume. Slot 0 means that the returned pack is finished.
+    /// Returns where the backfill resumes, as the number of a pack (a stored group of latest record versions) and the slot of
+    /// the first unsent record in it. Slot 0 means that the returned pack is finished.
     pub(super) fn resume_position(&self) -> (i64, i64) {
         match self.records.front() {
             Some((pack, 0, _)) => (pack - 1, 0),
@@ -76,7 +78,7 @@ pub(super) struct InFlightBatch {
     /// The number of latest versions scanned. `sent` lists those that were published.
     pub(super) scanned: usize,
     pub(super) sent: Vec<Occurrence>,
-    /// The ids of the objects that this batch moves to opaque keys.
+    /// The ids of the records that this batch switches to opaque keys.
     pub(super) moving: Vec<String>,
     pub(super) began: Instant,
 }
@@ -124,8 +126,9 @@ impl Default for JobProgress {
 }
 
 impl JobProgress {
-    /// Adapts the batch size after a batch was delivered. With live traffic, the size is halved if the batch took noticeably
-    /// longer than the baseline, because it then delays live records. Otherwise the size grows.
+    /// Adapts the backfill batch size to the time that the last batch `took` to be delivered, but only while there is live
+    /// traffic. The size is halved if the batch took noticeably longer than the fastest so far, because it then delays live
+    /// records. Otherwise the size grows.
     pub(super) fn record_latency(&mut self, took: Duration) {
         self.undelivered = None;
         if self.has_live_traffic {

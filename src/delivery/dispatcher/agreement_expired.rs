@@ -17,8 +17,9 @@ use ledger::receipt;
 use model::{agreements::partner::Transport, clock};
 
 impl Worker {
-    /// Parks due deliveries whose agreement has expired, and removes fields that the agreement no longer allows from the
-    /// others.
+    /// Checks the unsent deliveries against today's agreements. A delivery that no agreement allows any more is dead-lettered,
+    /// along with later ones for its partition key, unless an earlier attempt already reached the partner. Other deliveries
+    /// lose the fields that are no longer allowed.
     pub(super) async fn park_expired(&self, items: &mut [Item]) -> Result<(), Error> {
         let (today, mut stopped) = (clock::today(), FxHashMap::default());
         for (index, item) in items.iter_mut().enumerate() {
@@ -56,8 +57,9 @@ impl Worker {
         Ok(())
     }
 
-    /// Returns whether [`earlier_attempts`] finds every delivery that the receiver may have. That is not true of file transports,
-    /// because abandoning a file deletes its records.
+    /// Returns whether the partner's transport stores every delivery attempt in the database, so that [`earlier_attempts`]
+    /// finds every delivery that the partner may have. That is not true of webhooks, or of file transports, where abandoning a
+    /// file deletes its rows.
     fn records_every_attempt(&self) -> bool {
         self.agreements.partner(self.subscription.as_str()).is_some_and(|partner| match &partner.transport {
             Transport::Lake => true,
@@ -67,14 +69,15 @@ impl Worker {
     }
 }
 
-/// Returns which of these dead letters are marked as possibly delivered. The bus treats their replay as a first attempt, so
-/// its redelivery flag does not show this.
+/// Returns the dead letter ids among `ids` that are marked as possibly delivered. The bus treats the replay of a dead letter as
+/// a first attempt, so its redelivery flag does not show this.
 async fn unconfirmed_dead_letters(store: &Store, ids: &[&str]) -> Result<FxHashSet<String>, Error> {
     dead_letters::repository::with_error_code(store, ids, UNCONFIRMED).await
 }
 
-/// Looks up earlier attempts in the lake, file and mailbox tables. Maps each delivery id to the receipt that a retry would
-/// return, or to `None` if the attempt began but is not known to have arrived.
+/// Looks up earlier attempts of these deliveries in the lake, file and mailbox tables. Maps each delivery id to the receipt
+/// that a retry would return, or to `None` if the attempt began but is not known to have arrived. Ids without an attempt are
+/// absent.
 async fn earlier_attempts(store: &Store, ids: &[&str]) -> Result<FxHashMap<String, Option<String>>, Error> {
     let mut attempts = FxHashMap::default();
     for lake in repository::deliveries::lake_attempts(store, ids).await? {

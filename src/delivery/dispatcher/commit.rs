@@ -36,7 +36,8 @@ struct DeliveryEntryBody<'a> {
 }
 
 impl Worker {
-    /// Writes the receipts, counters, dead letters and ledger entries of the finished deliveries in one transaction.
+    /// Writes the receipts, counters, dead letters and audit log entries of the finished deliveries in one transaction. After a
+    /// failure it reloads `chain`, the head of the audit log's hash chain, from the database.
     pub(super) async fn commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
         let result = self.try_commit(chain, items).await;
         match result {
@@ -73,7 +74,8 @@ impl Worker {
         tx.commit().await
     }
 
-    /// Marks delivered dead letters as replayed, and starts the replay of those that were waiting behind them.
+    /// Closes the dead letters whose replay has now reached the partner, and starts replaying the dead letters that waited
+    /// behind them with the same partition key. Returns the audit log entries for the caller to append.
     async fn close_dead_letters(&self, tx: &mut Tx, items: &[Item]) -> Result<Vec<Entry>, Error> {
         let ended: Vec<(&Item, &KeyedDeadLetter)> = items
             .iter()
@@ -88,11 +90,12 @@ impl Worker {
         replay::release_followers(tx, "deliver", self.subscription.as_str(), keys).await
     }
 
-    /// Inserts receipts and copies for the delivered items. `at` is the time of their ledger entries, so that billing from
-    /// either gives the same result.
+    /// Inserts receipts and resend copies for the delivered items, and returns the changes to the per-record counts of
+    /// outstanding deliveries. `at` is the time of the items' audit log entries, so that billing from receipts or from the log
+    /// gives the same result.
     ///
-    /// No receipt can exist yet. A concurrent writer of one would also have advanced the ledger chain, which fails this
-    /// transaction.
+    /// No receipt can exist yet. A concurrent writer of a receipt would also have advanced the audit log's hash chain, which
+    /// fails this transaction.
     async fn receipts<'a>(&self, tx: &mut Tx, items: &'a [Item], at: i64) -> Result<Vec<arrival::Change<'a, RawRecord>>, Error> {
         let delivered: Vec<&Item> = items.iter().filter(|item| item.receipt().is_some()).collect();
         if delivered.is_empty() {

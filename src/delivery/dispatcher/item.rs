@@ -32,7 +32,8 @@ pub(super) enum ItemState {
 }
 
 impl Item {
-    /// Replaces the queued event with a modified one, so that the stored copy matches what the receiver gets.
+    /// Replaces both the parsed event and the raw message body with `event`, so that the copy stored for resends matches what
+    /// the receiver gets.
     pub fn replace(&mut self, event: Event) {
         self.received.body = event.to_bytes().into();
         self.delivery.event = event.into_raw().into();

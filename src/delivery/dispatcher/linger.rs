@@ -32,14 +32,14 @@ pub struct Linger {
 }
 
 impl Linger {
-    /// Creates a policy in which every batch waits for the same time.
+    /// Creates a policy in which every batch waits up to `time`, capped at `MAX_LINGER`, for more deliveries before it is sent.
     pub fn fixed(time: Duration) -> Self {
         Self { first: time.min(MAX_LINGER), small_batches: None, lost: AtomicBool::new(false) }
     }
 
-    /// Creates a policy for a receiver that stores something for every call. Up to `quick` small batches are sent after
-    /// `time`, and further ones only once per `every`. The allowance refills up to `quick` in quiet periods. During a bulk
-    /// load, a batch waits until it is full.
+    /// Creates a batching policy for a receiver that stores something for every call. Up to `quick` small batches are sent
+    /// after waiting `time`, and further small batches only once per `every`. The allowance refills up to `quick` in quiet
+    /// periods. During a bulk load, a batch waits until it is full.
     pub fn rate_limited(time: Duration, quick: u32, every: Duration) -> Self {
         let quick = NonZeroU32::new(quick).unwrap_or(NonZeroU32::MIN);
         let small = Quota::with_period(every).map(|quota| (RateLimiter::direct(quota.allow_burst(quick)), every));
@@ -50,7 +50,8 @@ impl Linger {
         self.first + self.small_batches.as_ref().map_or(Duration::ZERO, |(_, every)| *every)
     }
 
-    /// Collects the next batch of at most `size` messages. It is empty if none arrived.
+    /// Collects the next batch of at most `size` messages from `consumer`, waiting for more as long as this policy allows. The
+    /// batch is empty if no message arrives within `WAIT`.
     pub(super) async fn batch(
         &self,
         size: usize,

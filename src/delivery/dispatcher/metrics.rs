@@ -7,7 +7,7 @@ use telemetry::{
     record,
 };
 
-/// Records the outcomes of one call, and the resulting circuit breaker state.
+/// Updates the lane's delivery metrics with the outcomes of one call to the partner, and sets its circuit breaker gauge.
 pub(super) fn record_outcomes(lane: &Lane, outcomes: &[Outcome]) {
     record::deliveries(lane.subscription(), outcomes.iter().map(outcome_label));
     circuit(lane);
@@ -25,7 +25,7 @@ pub(super) fn export_spans(lane: &Lane, deliveries: &[Delivery], outcomes: &[Out
     }
 }
 
-/// Records the circuit breaker state: 0 closed, 1 half-open, 2 open.
+/// Sets the gauge metric for the lane's circuit breaker state: 0 closed, 1 half-open, 2 open.
 pub(super) fn circuit(lane: &Lane) {
     let state = match lane.state() {
         State::Closed => 0,

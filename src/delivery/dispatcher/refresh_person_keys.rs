@@ -13,8 +13,9 @@ use identity::index::reassign::current_keys;
 use model::event::Event;
 
 impl Worker {
-    /// Updates the person keys of the due replayed items, and queries the database only if there are any. A dead letter that
-    /// is parked again keeps its stored body.
+    /// Replaces outdated person keys (the hub's pseudonymous person IDs) in replayed dead letters that are about to be sent,
+    /// since persons may have been merged or split meanwhile. Queries the database only if there are such items. A delivery
+    /// that is dead-lettered again keeps its stored body.
     pub(super) async fn refresh_keys(&self, items: &mut [Item]) -> Result<(), Error> {
         let (mut late, mut events) = (Vec::new(), Vec::new());
         for item in items {

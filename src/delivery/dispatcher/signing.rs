@@ -67,7 +67,8 @@ impl Signer {
         self
     }
 
-    /// Returns the value of the `webhook-signature` header.
+    /// Signs a message with every key and returns the value of the `webhook-signature` header. `timestamp` is the Unix time in
+    /// seconds.
     pub fn sign(&self, id: &str, timestamp: i64, body: &[u8]) -> String {
         let content = content(id, timestamp, body);
         let digest = self.endpoint.as_ref().map(|endpoint| Sha256::digest([endpoint.as_bytes(), b".", &content].concat()));

@@ -23,8 +23,8 @@ struct PriorOutcomes {
 }
 
 impl Worker {
-    /// Marks the items that must not be sent. It runs one query for receipts and blocked keys, and a second for dead letters
-    /// only if a key has any.
+    /// Marks the items that must not be sent: those that already have a receipt or a dead letter, and those that must wait
+    /// behind a dead letter with the same partition key. It runs one query, and a second only if a key has dead letters.
     pub(super) async fn skip_known(&self, items: &mut [Item]) -> Result<(), Error> {
         let batch = items.iter().map(|item| &item.delivery);
         let KnownDeliveries { receipts, blocked_keys } =
@@ -41,8 +41,9 @@ impl Worker {
         Ok(())
     }
 
-    /// Classifies one item as already delivered, already dead-lettered, blocked behind a dead letter, or due. Must be called
-    /// in batch order.
+    /// Sets an item's state to `Known` if it was already delivered or dead-lettered, or to `Parked` if it must wait behind a
+    /// dead letter with the same partition key. Otherwise the state is unchanged. Must be called in batch order, because it
+    /// updates `prior`.
     fn classify_item(&self, item: &mut Item, prior: &mut PriorOutcomes) {
         let event = &item.delivery.event;
         let key = event.partitionkey.as_str();

@@ -94,7 +94,8 @@ impl Handler for Session<'_> {
 }
 
 impl Worker {
-    /// Runs until cancelled, and recreates the consumer after a failure or panic.
+    /// Delivers the messages in the receiver's queue until cancelled, except while the receiver is paused. Recreates the bus
+    /// consumer after a failure or panic.
     pub fn run(self, cancel: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(self.run_until_cancelled(cancel))
     }
@@ -154,8 +155,9 @@ impl Worker {
         Ok(())
     }
 
-    /// Consumes further messages until each stored webhook batch among `batch` is complete. After a restart the bus may hand out
-    /// the members of a batch in other portions than before.
+    /// Appends further messages from the queue to `batch` until it has all members of the stored webhook batches that it
+    /// touches. After a restart, the bus may deliver those members in different portions. Gives up at the prefetch limit, or if
+    /// no message arrives within `MEMBER_WAIT`.
     async fn fetch_missing_members(&self, batch: &mut Vec<Received>, consumer: &mut dyn Consumer) -> Result<(), String> {
         while batch.len() < usize::from(self.prefetch) {
             let ids: Vec<&str> = batch.iter().map(|received| received.id.as_str()).collect();
@@ -173,8 +175,9 @@ impl Worker {
         Ok(())
     }
 
-    /// Delivers part of a batch and returns the verdicts. If the receiver is unavailable, it waits and retries in place to
-    /// preserve order.
+    /// Delivers the messages in the range `part` of `batch`, commits their outcomes, and returns whether to ack or requeue
+    /// each. If the receiver is unavailable, it waits and retries in place to preserve order, and requeues only on
+    /// cancellation, a pause or a timeout.
     async fn deliver(
         &self,
         chain: &mut Chain,
@@ -219,7 +222,8 @@ impl Worker {
         if all_suspect { MAX_HOLD_SUSPECT } else { MAX_HOLD - self.linger.longest() }
     }
 
-    /// Attempts all due deliveries. Returns the delay before retrying, if any remain.
+    /// Makes one attempt to send every item that still needs delivery, and updates each item's state. Returns the delay before
+    /// the next retry, or `None` if no item needs one.
     async fn attempt(&self, items: &mut [Item]) -> Option<Duration> {
         let due: Vec<usize> = (0..items.len()).filter(|index| matches!(items[*index].state, ItemState::Due)).collect();
         if due.is_empty() {
@@ -259,8 +263,8 @@ impl Worker {
     }
 }
 
-/// Converts an item's disposition into an ack or requeue. This is the only place that does so. Parked deliveries are already
-/// stored by now.
+/// Returns `Requeue` for an item that still needs delivery, and `Ack` for any other, including a dead-lettered item, which is
+/// already stored by now. This is the only place that makes that choice.
 fn verdict(item: &Item) -> Settle {
     match item.disposition() {
         Disposition::Accept | Disposition::Park(_) | Disposition::Reject(_) => Settle::Ack,

@@ -43,8 +43,8 @@ impl Bucket {
     }
 }
 
-/// Converts an object store error. Failures that affect all files get their own hint, because restoring a backup would not
-/// help.
+/// Converts an error from the archive's object store at `root` into an I/O error. Failures that affect all files, such as a
+/// rejected access key, get their own hint, because restoring a backup would not help.
 fn failed(root: &str, error: StorageError) -> io::Error {
     let (reason, hint) = match &error {
         StorageError::PermissionDenied { .. } | StorageError::Unauthenticated { .. } => (
@@ -66,7 +66,8 @@ fn failed(root: &str, error: StorageError) -> io::Error {
     )
 }
 
-/// Opens archive storage in a directory or at `s3://<bucket>/<folder>`. `access` holds the S3 options, see [`super::access`].
+/// Opens the file storage of the audit log archive, in a directory or at `s3://<bucket>/<folder>`. `access` holds the S3
+/// options, see [`super::access`].
 ///
 /// # Errors
 /// [`super::LOCATION`] and [`super::NO_ACCESS`].

@@ -26,7 +26,8 @@ impl HungCallLimiter {
         Self { limit, started: Arc::default() }
     }
 
-    /// Runs a call to completion, even if the caller stops waiting. Fails at once if too many calls are hung.
+    /// Runs a file system call in its own task, so that it completes even if the caller stops waiting. Fails at once if
+    /// `MAX_HUNG_CALLS` earlier calls have exceeded the timeout and are still running.
     pub(super) async fn run<T: Send + 'static>(&self, call: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
         let started = self.begin()?;
         let done = tokio::spawn(async move {

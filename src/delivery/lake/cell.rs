@@ -43,13 +43,14 @@ pub(super) fn read(kind: Kind, value: &Value) -> Option<Cell<'_>> {
     }
 }
 
-/// Converts a number to an integer. Accepts `3.0`, which JSON Schema treats as an integer and scripts produce by dividing or
-/// rounding.
+/// Converts a JSON number to an `i64`, or returns `None` if it has a fraction or does not fit. Accepts `3.0`, which JSON Schema
+/// treats as an integer and mapping scripts produce by dividing or rounding.
 fn to_integer(number: &Number) -> Option<i64> {
     number.as_i64().or_else(|| number.to_string().strip_suffix(".0")?.parse().ok())
 }
 
-/// `-?d{1,10}.dd` as a whole number of cents.
+/// Parses an amount like `-480.00`, with one to ten digits before the point and exactly two after it, into cents. Returns
+/// `None` for any other text.
 fn cents(text: &str) -> Option<i128> {
     let (sign, digits) = text.strip_prefix('-').map_or((1, text), |digits| (-1, digits));
     let (whole, fraction) = digits.split_once('.')?;
@@ -60,7 +61,7 @@ fn cents(text: &str) -> Option<i128> {
     Some(sign * (whole.parse::<i128>().ok()? * 100 + fraction.parse::<i128>().ok()?))
 }
 
-/// `yyyy-mm-dd` as days since 1970.
+/// Parses a `yyyy-mm-dd` date into days since 1970-01-01. Returns `None` if it is invalid.
 fn days(text: &str) -> Option<i32> {
     let bytes = text.as_bytes();
     let shaped = bytes.len() == 10 && bytes[4] == b'-' && bytes[7] == b'-';
@@ -73,7 +74,7 @@ fn days(text: &str) -> Option<i32> {
     Some(date.to_julian_day() - EPOCH)
 }
 
-/// RFC 3339 as microseconds since 1970.
+/// Parses an RFC 3339 timestamp into Unix microseconds. Returns `None` if it is invalid.
 pub(super) fn micros(text: &str) -> Option<i64> {
     let moment = OffsetDateTime::parse(text, &Rfc3339).ok()?;
     i64::try_from(moment.unix_timestamp_nanos().div_euclid(1_000)).ok()

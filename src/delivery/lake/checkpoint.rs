@@ -16,7 +16,8 @@ const ACTIONS_PER_COMMIT: u64 = 500;
 /// The number of newest checkpoints kept for active readers. Of older ones, one in this many is kept.
 const ONE_IN: usize = 16;
 
-/// Writes a checkpoint if one is due, and returns whether it did. `min_interval` is in commits.
+/// Writes a checkpoint of the table's Delta log if enough commits were made since the last checkpoint, and returns whether it
+/// did. That takes at least `min_interval` commits, and more for a table with many files.
 pub(super) async fn write(table: &Table, min_interval: u64) -> Result<bool, Error> {
     let (version, last) = (table.version().unwrap_or_default(), table.pointer().await?);
     if version < last.version + distance(last, min_interval) {
@@ -29,8 +30,9 @@ pub(super) async fn write(table: &Table, min_interval: u64) -> Result<bool, Erro
     Ok(true)
 }
 
-/// Returns the checkpoints among `versions` that can be deleted. Every version stays readable from an earlier checkpoint and
-/// the commits since.
+/// Given the table `versions` that have a Delta log checkpoint, returns the versions whose checkpoint can be deleted. Every
+/// version stays readable from an earlier checkpoint and the commits since. `min_interval` is the minimum number of commits
+/// between checkpoints.
 pub(super) async fn deletable_checkpoints(table: &Table, min_interval: u64, versions: Vec<u64>) -> Result<Vec<u64>, Error> {
     let last = table.pointer().await?;
     Ok(thinned(versions.into_iter().filter(|version| *version <= last.version).collect(), distance(last, min_interval)))

@@ -119,7 +119,7 @@ pub struct Columns {
 }
 
 impl Columns {
-    /// Derives the columns from the schema's properties.
+    /// Derives the columns of a dataset's lake table from the top-level properties of its JSON Schema.
     ///
     /// # Errors
     /// All [`SCHEMA`] errors: not an object schema, a dangling reference, or an invalid column name.
@@ -159,7 +159,8 @@ impl Columns {
         self.record.iter().filter(|column| !later.record.contains(column)).map(changed).collect()
     }
 
-    /// Returns errors for the changes that would prevent the table from opening, even if nobody writes that version.
+    /// Returns an error for each column that the `later` schema version would retype, or rename only in case. Such a change
+    /// prevents the table from opening, even if no record of that version is written.
     pub fn clashing_with(&self, later: &Self) -> Vec<Fault> {
         let clash = |old: &Column, new: &Column| {
             old.name.to_lowercase() == new.name.to_lowercase() && (old.name != new.name || old.kind.delta() != new.kind.delta())
@@ -173,7 +174,7 @@ impl Columns {
         self.record.iter().any(|column| column.field == field && !matches!(column.kind, Kind::Text | Kind::Json))
     }
 
-    /// Name and kind of every column but the partition, in the order of the table.
+    /// Returns the name and type of every column except the partition column `ingest_date`, in table order.
     pub(super) fn all(&self) -> impl Iterator<Item = (&str, Kind)> {
         EVENT_COLUMNS.into_iter().chain(self.record.iter().map(|column| (column.name.as_str(), column.kind)))
     }
@@ -198,7 +199,7 @@ fn changed(column: &Column) -> Fault {
 }
 
 impl LakeSchema {
-    /// Returns the column type of a property, or `None` for a dangling reference.
+    /// Returns the lake column type for a JSON Schema property, or `None` if the property has a dangling `$ref`.
     fn kind(&self, property: &Value) -> Option<Kind> {
         let property = self.resolve(property)?;
         for choice in ["anyOf", "oneOf", "allOf"] {
@@ -218,7 +219,8 @@ impl LakeSchema {
         Some(scalar_kind(property))
     }
 
-    /// Follows `$ref` within the document: shared definitions were copied into it when it was loaded.
+    /// Follows `$ref` from `node` to its definition within this schema, into which shared definitions were copied when it was
+    /// loaded. Returns `None` for a dangling, external or circular reference.
     fn resolve<'a>(&'a self, mut node: &'a Value) -> Option<&'a Value> {
         // A chain longer than this is a loop.
         for _ in 0..16 {
@@ -258,7 +260,8 @@ fn scalar_kind(property: &Value) -> Kind {
     }
 }
 
-/// Whether a pattern is the one of money: up to ten digits, a point and exactly two decimals.
+/// Returns whether a JSON Schema `pattern` is the regular expression for money amounts: a bounded number of digits, a point and
+/// exactly two decimals.
 fn is_money(pattern: &str) -> bool {
     let pattern = pattern.replace("[0-9]", r"\d").replace("-?", "");
     pattern.starts_with(r"^\d{1,") && pattern.ends_with(r"\.\d{2}$") || pattern == r"^(0|[1-9]\d{0,9})\.\d{2}$"

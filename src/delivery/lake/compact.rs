@@ -25,8 +25,8 @@ pub struct Compacted {
     pub rows: u64,
 }
 
-/// Merges small files of one partition. Returns `None` if there is nothing to merge. Deliveries continue, because the table
-/// is not locked during the merge itself.
+/// Merges small files of the partition `ingest_date` into one file of at most `target_bytes`. Returns `None` if there are fewer
+/// than two such files. Deliveries continue, because the table is not locked during the merge itself.
 ///
 /// # Errors
 /// A storage error, or [`Error::Conflict`] if other commits always won. The files are then unchanged.
@@ -67,8 +67,9 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
     Ok(Some(done))
 }
 
-/// Commits the replacement if all source files still exist. All writers share one application id for merges, so of two
-/// concurrent merges the second finds its sources gone.
+/// Commits a compaction that replaces `files` with the file `merged`, and fails with a conflict if any of `files` is no longer
+/// in the table. All writers share one Delta application id for compactions, so of two concurrent ones the second finds its
+/// files gone.
 async fn commit(
     writer: &Mutex<Writer>,
     files: &[LogicalFileView],

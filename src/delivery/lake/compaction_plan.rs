@@ -16,7 +16,8 @@ const FILES_AT_ONCE: usize = 1_024;
 /// their space.
 pub(super) const WEEK_MS: i64 = 7 * clock::DAY_MS;
 
-/// Returns the partitions that need compaction, those with the most files first.
+/// Returns the dates of the partitions that need compaction, those with the most small files first. A partition from the past
+/// week qualifies with two small files, and any other with more than `options.small_files`.
 pub(super) fn due(files: Vec<LogicalFileView>, options: &LakeOptions) -> Vec<String> {
     let last_week = clock::day_of(clock::millis() - WEEK_MS)..clock::iso_date(clock::today());
     let max_files = |day: &String| if last_week.contains(day) { 1 } else { options.small_files };
@@ -25,7 +26,8 @@ pub(super) fn due(files: Vec<LogicalFileView>, options: &LakeOptions) -> Vec<Str
     due.into_iter().map(|(day, _)| day).collect()
 }
 
-/// Selects the files for one merge, oldest first. Their total size is at most `target_bytes`.
+/// Selects the small files of the partition `day` to merge in one compaction, and returns them oldest first. Their total size
+/// is at most `target_bytes`. Until the day is over, only files with similar row counts are selected.
 pub(super) fn select_files(
     files: Vec<LogicalFileView>,
     options: &LakeOptions,
@@ -46,8 +48,8 @@ pub(super) fn select_files(
     files
 }
 
-/// Given ascending row counts, returns how many files to merge so that none is more than half of the result. Takes at least
-/// two.
+/// Given the ascending row counts of files, returns how many of the first files to merge so that no file supplies more than
+/// half of the merged rows. Returns at least two if there are two files.
 fn similar_size_count(rows: &[u64]) -> usize {
     let (mut total_before, mut taken) = (0, rows.len().min(2));
     for (index, count) in rows.iter().enumerate() {
@@ -59,7 +61,8 @@ fn similar_size_count(rows: &[u64]) -> usize {
     taken
 }
 
-/// Groups the small files by day. Skips files with deletion vectors, which apply only to the file as it is.
+/// Groups the files smaller than `options.small_file` by their ingest date partition. Skips files with Delta deletion vectors,
+/// because a vector applies only to the unmerged file.
 fn by_day(files: Vec<LogicalFileView>, options: &LakeOptions) -> BTreeMap<String, Vec<LogicalFileView>> {
     let mut days: BTreeMap<String, Vec<_>> = BTreeMap::new();
     for file in files.into_iter().filter(|file| size(file) < options.small_file && file.deletion_vector_descriptor().is_none()) {

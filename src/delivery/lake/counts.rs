@@ -40,7 +40,7 @@ pub async fn counts(root: &str, storage: &HashMap<String, String>) -> Result<Vec
     Ok(counts)
 }
 
-/// Like [`stated`], but returns 0 if the log has no statistics.
+/// Returns a data file's row count like [`stated`], or 0 if the Delta log has no statistics for it.
 pub(super) fn rows(file: &LogicalFileView) -> u64 {
     stated(file).unwrap_or(0)
 }

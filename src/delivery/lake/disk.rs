@@ -44,8 +44,9 @@ impl DiskStorage {
         Self { files: LocalFileSystem::default(), last: Arc::default(), calls: HungCallLimiter::within(limit) }
     }
 
-    /// Lists the log entries from version `from` on by probing names. Returns `None` if a full listing is needed: entries are
-    /// missing, or another engine wrote the last checkpoint in another format.
+    /// Lists the Delta log's commit and checkpoint files from version `from` on, by checking for each expected file name.
+    /// Returns `None` if a full directory listing is needed: none was done yet, entries are missing, or another engine wrote
+    /// the last checkpoint in another format.
     fn tail(&self, log: &Path, from: u64) -> io::Result<Option<Vec<ObjectMeta>>> {
         let folder = self.files.path_to_filesystem(log).map_err(io::Error::other)?;
         let found = |name: String| meta(log.clone().join(name.as_str()), &folder.join(name));

@@ -28,7 +28,8 @@ impl FileSyncer {
         Self { root, synced_dirs: Arc::default() }
     }
 
-    /// Fsyncs a new file and its directory. For a new directory, also its ancestors up to the lake's root.
+    /// Fsyncs a new file of a local table and its directory, and on first use of that directory also its ancestors up to the
+    /// lake's root. Does nothing for an object store.
     pub(super) async fn flush(&self, path: &Path) -> io::Result<()> {
         let Some(root) = self.root.clone() else { return Ok(()) };
         let (path, synced_dirs) = (path.clone(), Arc::clone(&self.synced_dirs));

@@ -29,7 +29,7 @@ pub(super) fn commit(version: u64) -> String {
     format!("{version:020}{COMMIT}")
 }
 
-/// Returns the name of a single-file checkpoint, the kind that the hub writes.
+/// Returns the file name of the Delta log checkpoint for `version` in the single-file format, which the hub writes.
 pub(super) fn checkpoint(version: u64) -> String {
     format!("{version:020}{CHECKPOINT}")
 }

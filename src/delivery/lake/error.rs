@@ -64,7 +64,8 @@ impl Error {
         Self::Table { dataset: dataset.to_owned(), reason: redact_message(&reason.to_string()) }
     }
 
-    /// Converts this to a user-facing error. Of several, returns the first.
+    /// Converts this lake error to a `Fault` with an error code and a hint for the operator. If it holds several faults,
+    /// returns the first.
     pub fn fault(&self) -> Fault {
         let (code, hint) = match self {
             Self::Faults(Faults(faults)) => {

@@ -52,7 +52,7 @@ pub(super) fn properties() -> WriterProperties {
         .build()
 }
 
-/// One batch as the bytes of a parquet file.
+/// Encodes an Arrow record batch as the bytes of a Parquet file.
 pub(super) fn encode(batch: &RecordBatch) -> Result<Vec<u8>, ParquetError> {
     let mut bytes = Vec::with_capacity(batch.get_array_memory_size() / 4);
     let mut writer = ArrowWriter::try_new(&mut bytes, batch.schema(), Some(properties()))?;
@@ -61,7 +61,8 @@ pub(super) fn encode(batch: &RecordBatch) -> Result<Vec<u8>, ParquetError> {
     Ok(bytes)
 }
 
-/// Returns a new file path in a day's partition. It is random, because an earlier attempt may have left a file.
+/// Returns a path for a new Parquet file in the partition `ingest_date`, with `kind` as the file name's prefix. The rest of the
+/// name is random, because an earlier attempt may have left a file.
 pub(super) fn new_path(ingest_date: &str, kind: &str) -> Path {
     let token = unlike_numbers(&rand::rng().random::<[u8; 16]>());
     Path::from(format!("{INGEST_DATE}={ingest_date}/{kind}-{token}.zstd.parquet"))
@@ -113,7 +114,8 @@ impl Stats {
         stats.to_string()
     }
 
-    /// The `add` action of a finished file. `data_change` is false when its rows were in the table before.
+    /// Builds the Delta `add` action for a finished data file of `bytes` bytes, with these statistics. `data_change` is false
+    /// if the file's rows were in the table before, as after compaction.
     pub(super) fn action(&self, path: &Path, bytes: u64, ingest_date: &str, data_change: bool) -> Add {
         Add {
             path: path.to_string(),
@@ -134,8 +136,8 @@ fn widen(range: &mut Option<(i64, i64)>, found: Option<(i64, i64)>) {
     }
 }
 
-/// Formats Unix milliseconds for the statistics. Returns `None` outside the years 0 to 9999, because readers open a file
-/// without bounds but skip one with wrong bounds.
+/// Formats Unix milliseconds as a UTC timestamp for the Delta log's file statistics. Returns `None` outside the years 0 to
+/// 9999, because readers open a file without time bounds but skip a file with wrong bounds.
 fn millis_text(millis: i64) -> Option<String> {
     let moment = OffsetDateTime::from_unix_timestamp_nanos(i128::from(millis) * 1_000_000).ok();
     let moment = moment.filter(|moment| (0..=9999).contains(&moment.year()))?;

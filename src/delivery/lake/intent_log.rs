@@ -27,7 +27,8 @@ const MARKS_AT_ONCE: i64 = 10_000;
 const PRUNE_BUDGET: Duration = Duration::from_secs(5);
 
 impl Batch {
-    /// Returns the receipt that the ledger stores for this batch's deliveries.
+    /// Returns the receipt text that the audit log stores for the deliveries written in this batch. It names the batch's Delta
+    /// application id and transaction number.
     pub(super) fn receipt(&self) -> String {
         receipt::of_lake(&self.app_id, self.txn_version)
     }
@@ -38,15 +39,17 @@ impl Batch {
 pub(super) struct IntentLog(pub Store);
 
 impl IntentLog {
-    /// Returns the batch of each delivery that already has one, in one round trip.
+    /// Maps each of these delivery ids that was already assigned to a lake write, pending or committed, to that write's batch.
+    /// Uses one database query.
     pub(super) async fn batches_of(&self, deliveries: impl Iterator<Item = &str>) -> Result<HashMap<String, Batch>, Error> {
         Ok(repository::batches_of(&self.0, deliveries).await?)
     }
 
-    /// Records a batch and its deliveries as pending. `taken_by` is an upper bound on its rows' `row_taken_at`.
+    /// Stores a new batch (one write to a Delta table) and its delivery ids as pending. `taken_by` is an upper bound on its
+    /// rows' `row_taken_at`, in Unix milliseconds.
     ///
-    /// Returns `None` if another writer has one of the deliveries, this or a higher transaction number, or a pending batch
-    /// with this application id. The caller must then reload its state.
+    /// Returns `None` if another writer has claimed one of the deliveries, or if `app_id` already has a pending batch or a
+    /// transaction number of `txn_version` or higher. The caller must then reload its state.
     pub(super) async fn claim(
         &self,
         dataset: &str,
@@ -71,46 +74,51 @@ impl IntentLog {
         Ok(Some(batch))
     }
 
-    /// Marks a batch as committed. Idempotent. `version` is -1 if only its transaction was found in the table.
+    /// Marks a pending batch as committed in the Delta table's `version`. Idempotent. Pass -1 if the version is unknown,
+    /// because recovery found only the batch's transaction number in the table.
     pub(super) async fn finish(&self, batch: &Batch, version: i64) -> Result<(), Error> {
         Ok(repository::mark_done(&self.0, batch.id, version).await?)
     }
 
-    /// Deletes a pending batch that will never be committed, which releases its deliveries.
+    /// Deletes a pending batch that will never be committed, so that its deliveries can be written in another batch.
     pub(super) async fn forget(&self, batch: &Batch) -> Result<(), Error> {
         Ok(repository::delete_pending(&self.0, batch.id).await?)
     }
 
-    /// Returns the pending batch of an application id. There is at most one.
+    /// Returns the batch that the writer with the Delta application id `app_id` has claimed but not marked as committed, if
+    /// any. There is at most one.
     pub(super) async fn pending(&self, app_id: &str) -> Result<Option<Batch>, Error> {
         Ok(repository::pending_batch(&self.0, app_id).await?)
     }
 
-    /// Returns an application id's highest transaction number and the time by which its rows were taken, or zeros if there is
-    /// none.
+    /// Returns the highest Delta transaction number that the writer `app_id` has claimed, with the upper bound on that batch's
+    /// `row_taken_at` values. Returns zeros if the writer has no batch.
     pub(super) async fn last_transaction(&self, app_id: &str) -> Result<LastTransaction, Error> {
         Ok(repository::last_transaction(&self.0, app_id).await?)
     }
 
-    /// Returns the transaction number of the last committed batch (0 if none), and whether it is marked as missing.
+    /// Returns the Delta transaction number of the last batch that the writer `app_id` committed (0 if none), and whether that
+    /// batch is marked as missing from the table.
     pub(super) async fn last_done(&self, app_id: &str) -> Result<(i64, bool), Error> {
         Ok(repository::last_done(&self.0, app_id).await?)
     }
 
-    /// Returns the time range, in Unix milliseconds, of the batches up to `done` that are marked as missing or come after
-    /// `found`.
+    /// Returns the time range, in Unix milliseconds, of the batches of writer `app_id` that its Delta table has lost, or `None`
+    /// if there are none. A batch is lost if it is marked as missing or comes after `found`, the table's last transaction
+    /// number. Only batches up to `done`, the last committed number, count.
     ///
-    /// The range starts at the last batch before them, or at 0 if that was pruned. Scans all batches of the application id.
+    /// The range starts at the last batch before the lost ones, or at 0 if that was pruned. Scans all batches of `app_id`.
     pub(super) async fn lost_range(&self, app_id: &str, found: i64, done: i64) -> Result<Option<(i64, i64)>, Error> {
         let Some(lost) = repository::lost_batches(&self.0, app_id, found, done).await? else { return Ok(None) };
         let before = repository::present_batch_before(&self.0, app_id, lost.first_txn_version).await?.unwrap_or(0);
         Ok(Some((before >> RANDOM_BITS, lost.last_batch_id >> RANDOM_BITS)))
     }
 
-    /// Marks the batches in `(found, done]` as missing, unmarks those up to `found`, and returns the number newly marked.
+    /// Marks the committed batches of writer `app_id` with transaction numbers in `(found, done]` as missing from its Delta
+    /// table, whose last number is `found`. Unmarks the batches up to `found`, and returns the number newly marked.
     ///
-    /// The last batch is marked first and unmarked last, so after an interruption [`IntentLog::last_done`] triggers the rest for
-    /// whichever table is present then.
+    /// The last batch is marked first and unmarked last. After an interruption, [`IntentLog::last_done`] therefore still shows
+    /// the mark, and the work is repeated for whichever table is present then.
     pub(super) async fn mark_missing(&self, app_id: &str, found: i64, done: i64) -> Result<u64, Error> {
         let mut unmarked_to = repository::last_present_transaction(&self.0, app_id, found).await?;
         // Start each step at an existing batch, so that gaps in the numbering cost nothing.
@@ -126,7 +134,9 @@ impl IntentLog {
         Ok(new)
     }
 
-    /// Deletes committed batches older than `millis`. A delivery that is repeated after that would be written again.
+    /// Deletes committed batches created before `millis` (Unix milliseconds) from the intent log, stopping after
+    /// `PRUNE_BUDGET`, and returns their number. A delivery that is repeated after its batch was deleted would be written to
+    /// the lake again.
     pub(super) async fn prune(&self, millis: i64) -> Result<u64, Error> {
         let (began, mut pruned) = (Instant::now(), 0);
         while began.elapsed() < PRUNE_BUDGET {
@@ -139,7 +149,8 @@ impl IntentLog {
         Ok(pruned)
     }
 
-    /// Returns the ids of the next batches to prune.
+    /// Returns the ids of the oldest committed batches created before `millis` (Unix milliseconds), as many as one transaction
+    /// should delete.
     async fn oldest(&self, millis: i64) -> Result<Vec<i64>, Error> {
         let old = repository::oldest_done(&self.0, millis << RANDOM_BITS, BATCHES_AT_ONCE).await?;
         let mut deliveries = 0;
@@ -151,7 +162,8 @@ impl IntentLog {
     }
 }
 
-/// Returns the dataset with the most commits since `millis`, and their number.
+/// Returns the dataset with the most lake commits since `millis` (Unix milliseconds) and its commit count, or `None` if there
+/// were no commits.
 ///
 /// # Errors
 /// The database failed.

@@ -84,7 +84,8 @@ pub struct LakeSchema {
 }
 
 impl LakeSchema {
-    /// Creates a lake schema. Any references in it must be internal.
+    /// Pairs a dataset with the JSON Schema that defines the columns of its lake table. Every `$ref` in the schema must point
+    /// into the same document.
     pub fn new(dataset: impl Into<String>, schema: Value) -> Self {
         Self { dataset: dataset.into(), schema }
     }
@@ -101,8 +102,8 @@ pub struct LakeTarget {
 }
 
 impl LakeTarget {
-    /// Opens the lake at a directory or URL. Creates missing tables, adds missing columns, and recovers the batches that an
-    /// earlier run left pending.
+    /// Opens the data lake at a directory or URL. Creates missing tables and columns, and completes or discards the writes that
+    /// an earlier process left unfinished.
     ///
     /// # Errors
     /// [`NOT_MOUNTED`], a database or storage error, or all [`LOCATION`], [`SCHEMA`] and [`INCOMPATIBLE`] errors at once.
@@ -156,8 +157,8 @@ impl LakeTarget {
         Ok(writer)
     }
 
-    /// Merges small files of one partition (`yyyy-mm-dd`) into one file of at most `target_bytes`. Returns `None` if there are
-    /// fewer than two. The rows are unchanged, and deliveries continue meanwhile.
+    /// Merges small files of the dataset's partition `ingest_date` (`yyyy-mm-dd`) into one file of at most `target_bytes`.
+    /// Returns `None` if there are fewer than two such files. The rows are unchanged, and deliveries continue meanwhile.
     ///
     /// # Errors
     /// [`UNREACHABLE`], [`TIMED_OUT`] or [`CONFLICT`]. The table is then unchanged.
@@ -168,7 +169,8 @@ impl LakeTarget {
         }
     }
 
-    /// Runs maintenance rounds while they merge files and `should_continue` returns true. Call it about once a minute.
+    /// Checkpoints, compacts and periodically vacuums all tables, repeating while files are being merged and `should_continue`
+    /// returns true. Call it about once a minute.
     ///
     /// Every failure is passed to `on_error`. A failed table is skipped until the next call, because it would fail, perhaps
     /// slowly, in every round.
@@ -184,7 +186,8 @@ impl LakeTarget {
         }
     }
 
-    /// Runs one maintenance round, which merges at most one partition per table.
+    /// Runs one round of checkpointing, compaction and periodic vacuuming over all tables. It compacts at most one partition
+    /// per table.
     ///
     /// # Errors
     /// The first failure. All other work is still done.
@@ -193,7 +196,8 @@ impl LakeTarget {
         failures.into_iter().next().map_or(Ok(done), Err)
     }
 
-    /// Runs one maintenance round, skipping the datasets in `failed` and adding new failures to it.
+    /// Runs one maintenance round over the tables, and returns its report and errors. Datasets in `failed` are skipped unless
+    /// this round also vacuums, and each dataset that fails is added to `failed`.
     async fn round(&self, failed: &mut Vec<String>) -> (MaintenanceReport, Vec<Error>) {
         let sweeps = self.sweep.lock().await.is_due(&self.options);
         let mut round = MaintenanceRound::new(&self.options, sweeps);
@@ -210,7 +214,8 @@ impl LakeTarget {
         round.end(self.intent_log.prune(clock::millis().saturating_sub(remember).max(0)).await)
     }
 
-    /// Returns the size of all tables in bytes: their data, plus their logs and replaced files as of the last sweep.
+    /// Returns the size of all tables in bytes: their current data files, plus their logs and replaced files as measured by the
+    /// last vacuum.
     pub async fn bytes(&self) -> i64 {
         let mut bytes = 0;
         for writer in self.writers.values() {
@@ -265,7 +270,8 @@ impl Target for LakeTarget {
     }
 }
 
-/// Tests the lake's object store without opening a table.
+/// Checks, without opening a table, that the lake at `root` is usable: an S3 server must support conditional writes, and a
+/// missing local folder is created. `storage` holds the S3 options, and `limit` is the timeout per request.
 ///
 /// # Errors
 /// As for [`LakeTarget::open`].

@@ -43,14 +43,16 @@ impl<'a> MaintenanceRound<'a> {
         Self { options, sweeps, report: MaintenanceReport::default(), failures: Vec::new() }
     }
 
-    /// Maintains one table. Returns false if any step failed.
+    /// Checkpoints and compacts one table, and vacuums it if this round does so. Returns `false` if any step failed, and keeps
+    /// the errors for the end of the round.
     pub(super) async fn table(&mut self, writer: &Mutex<Writer>) -> bool {
         let before = self.failures.len();
         self.maintain_table(writer).await;
         self.failures.len() == before
     }
 
-    /// Checkpoints, compacts and, if due, sweeps a table. Skips a table that was never written to.
+    /// Writes a Delta log checkpoint if one is needed, compacts at most one partition, and vacuums the table if this round does
+    /// so. Skips a table that was never written to.
     async fn maintain_table(&mut self, writer: &Mutex<Writer>) {
         let Some(table) = self.collect_error(refreshed_table(writer).await).filter(|table| table.version() > Some(0)) else {
             return;
@@ -73,7 +75,8 @@ impl<'a> MaintenanceRound<'a> {
         }
     }
 
-    /// Finishes the round with the result of pruning the intent log.
+    /// Ends the maintenance round and returns its report and all its errors. `pruned` is the number of old batches deleted from
+    /// the intent log, or the error from deleting them.
     pub(super) fn end(mut self, pruned: Result<u64, Error>) -> (MaintenanceReport, Vec<Error>) {
         self.report.pruned = self.collect_error(pruned).unwrap_or_default();
         (self.report, self.failures)
@@ -93,8 +96,8 @@ async fn refreshed_table(writer: &Mutex<Writer>) -> Result<Table, Error> {
     Ok(writer.table.clone())
 }
 
-/// Sweeps a table based on its freshly read log. Spares the days with missing rows, because unreferenced files may be their
-/// only copy.
+/// Vacuums a table based on its freshly read Delta log. Keeps all files from the days on which the table lost committed rows,
+/// because unreferenced files may be the only copy of those rows.
 async fn sweep_table(writer: &Mutex<Writer>, options: &LakeOptions) -> Result<sweep::SweepResult, Error> {
     // Move the writer to this round's checkpoint, because the sweep may delete the log entries that its state is based on.
     let mut table = refreshed_table(writer).await?;
@@ -114,8 +117,8 @@ async fn sweep_table(writer: &Mutex<Writer>, options: &LakeOptions) -> Result<sw
     sweep::sweep(&table, options, spared).await
 }
 
-/// When the next sweep is due, in Unix milliseconds. The first round always sweeps, because a process may not live for a
-/// whole interval.
+/// The time of the next vacuum, in Unix milliseconds. The first maintenance round always vacuums, because a process may not
+/// live for a whole interval.
 #[derive(Default)]
 pub(super) struct SweepSchedule(i64);
 
@@ -129,7 +132,7 @@ impl SweepSchedule {
         due
     }
 
-    /// Schedules an earlier sweep after a failure, so that the alert lasts only as long as the problem.
+    /// Schedules the next vacuum within an hour after a failure, so that the alert lasts only as long as the problem.
     pub(super) fn retry_soon(&mut self) {
         self.0 = self.0.min(clock::millis() + SWEEP_RETRY_MS);
     }

@@ -36,7 +36,8 @@ pub(super) struct Merge {
 }
 
 impl Merge {
-    /// Runs the merge and returns the output's statistics and size in bytes.
+    /// Merges the input Parquet files into the output file, and returns its statistics and its size in bytes. On failure, it
+    /// aborts any multipart upload.
     pub(super) async fn run(self) -> Result<(Stats, u64), Error> {
         self.stream_or_abort(None).await
     }
@@ -52,7 +53,8 @@ impl Merge {
         merged
     }
 
-    /// Copies all inputs to the output. Holds one small input file, one read batch and one row group in memory.
+    /// Copies the rows of all input files to the output file, and returns its statistics and its size in bytes. Holds one small
+    /// input file, one read batch and one row group in memory.
     async fn stream(&self, upload: &mut Upload) -> Result<(Stats, u64), Error> {
         let failed = |error: ParquetError| Error::reason(&self.dataset, error);
         let mut writer =
@@ -74,7 +76,8 @@ impl Merge {
         Ok((stats, writer.bytes_written() as u64))
     }
 
-    /// Sends whole parts, and leaves at least a byte for the last.
+    /// Removes full parts of `PART` bytes from the front of `bytes` and sends them, starting the multipart `upload` if needed.
+    /// Leaves at least one byte for the final part.
     async fn send_parts(&self, upload: &mut Upload, bytes: &mut Vec<u8>) -> Result<(), Error> {
         while bytes.len() > PART {
             let started = match upload.take() {
@@ -94,7 +97,7 @@ impl Merge {
         self.request(upload.complete()).await.map(drop)
     }
 
-    /// Awaits one storage request with the timeout.
+    /// Awaits one storage request, and fails with `Error::TimedOut` if it takes longer than `self.limit`.
     async fn request<T>(&self, work: impl Future<Output = object_store::Result<T>>) -> Result<T, Error> {
         limited(&self.dataset, self.limit, work).await?.map_err(|error| Error::reason(&self.dataset, error))
     }

@@ -17,7 +17,8 @@ pub struct MissingRows {
     pub perhaps_older: bool,
 }
 
-/// Returns the missing rows that writers have detected, by table.
+/// Returns, for each lake table, the number and time range of rows that were confirmed as delivered but that a writer later
+/// found missing from the table.
 ///
 /// # Errors
 /// The database failed.

@@ -18,7 +18,8 @@ use errors::{Fault, Faults};
 /// An empty file of this name in the lake's folder allows the hub to start a new lake there.
 const MARKER: &str = ".civilhub";
 
-/// Checks that a local lake is there, if this hub has ever opened one. It creates nothing.
+/// Fails if the local lake folder `root` has none of the tables that this hub created earlier, which suggests an unmounted
+/// network share. Passes for an object store, a hub without tables, or a folder with the `MARKER` file. It creates nothing.
 ///
 /// # Errors
 /// [`NOT_MOUNTED`], an invalid `root`, or a database failure.

@@ -61,7 +61,8 @@ impl Default for LakeOptions {
 }
 
 impl LakeOptions {
-    /// Sets the retention of old versions for all tables, including existing ones.
+    /// Returns these options with `time` as the retention of Delta log entries and replaced data files. It also overrides the
+    /// retention of existing tables.
     #[must_use]
     pub fn with_retention(self, time: Duration) -> Self {
         Self { log_retention: time, file_retention: time, sets_retention: true, ..self }

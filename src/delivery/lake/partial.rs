@@ -3,7 +3,8 @@
 
 use std::{fs, io, path::Path, time::Duration};
 
-/// Deletes a table's partial files that have not been modified for `age`, and returns their number.
+/// Deletes the half-written temporary files that a killed process left in the local folder `table`, if they have not been
+/// modified for `age`. Returns the number deleted.
 pub(super) fn remove(table: &Path, age: Duration) -> io::Result<usize> {
     let mut removed = 0;
     for folder in fs::read_dir(table)?.flatten().filter(|entry| entry.path().is_dir()) {

@@ -38,8 +38,8 @@ impl<'c> Rows<'c> {
         Self { columns, builders, rows: 0, began, taken: HashMap::with_capacity(capacity) }
     }
 
-    /// Sets a lower bound for `row_taken_at`, whatever the clock says, because readers order versions by it. Call it before
-    /// the first row.
+    /// Makes the `row_taken_at` timestamp of every row at least `millis` (Unix milliseconds), even if the clock is behind,
+    /// because readers order a record's versions by it. Call it before adding the first row.
     pub(super) fn not_before(self, millis: i64) -> Self {
         Self { began: self.began.max(millis.saturating_mul(1_000)), ..self }
     }
@@ -53,7 +53,7 @@ impl<'c> Rows<'c> {
         self.rows
     }
 
-    /// Appends one delivery.
+    /// Converts one delivery to a table row and appends it to the column builders.
     ///
     /// # Errors
     /// [`TYPE_MISMATCH`], pointing at the first field that does not fit and listing the others. Nothing is appended then.
@@ -117,7 +117,8 @@ impl InvalidFields {
     }
 }
 
-/// Appends the cells of [`EVENT_COLUMNS`], in order.
+/// Appends the delivery's values for [`EVENT_COLUMNS`] to `cells`, in order. `taken` is the row's `row_taken_at` in Unix
+/// microseconds. An unparsable event time is added to `invalid`.
 fn event_cells<'a>(delivery: &'a Delivery, taken: i64, cells: &mut Vec<Cell<'a>>, invalid: &mut InvalidFields) {
     let event = &delivery.event;
     // Use the raw suffix of the type, because `merged` and `split` are not record operations but must appear in the row.
@@ -145,7 +146,8 @@ fn event_cells<'a>(delivery: &'a Delivery, taken: i64, cells: &mut Vec<Cell<'a>>
     ]);
 }
 
-/// Appends the cells of the record's columns. Returns the fields without a column as JSON, if there are any.
+/// Appends one cell per record column to `cells`, and adds fields that do not fit their column to `invalid`. Returns the fields
+/// without a column as JSON text, or `None` if there are none.
 fn record_cells<'a>(
     columns: &Columns,
     record: &'a Value,

@@ -24,7 +24,8 @@ impl WriteStep {
 
 /// A hook between the writer's steps, with which tests simulate a crash.
 pub trait StepHook: Send + Sync {
-    /// Returns whether the writer continues. `false` stops it without cleanup, like a killed process.
+    /// Returns whether the lake writer continues once it has completed the step `after`. `false` stops it without cleanup, like
+    /// a killed process.
     fn goes_on(&self, after: WriteStep) -> bool;
 }
 

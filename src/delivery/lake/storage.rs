@@ -38,8 +38,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 /// The name of a temporary probe object at the lake's root. No dataset can have this name.
 const PROBE_OBJECT: &str = "_civilhub";
 
-/// Collects the S3 options by looking up each known variable. Values are trimmed, because a secret made from a file often
-/// ends with a line break.
+/// Collects the S3 options by calling `value` with the name of each supported `AWS_*` variable. Empty values are dropped.
+/// Values are trimmed, because a secret made from a file often ends with a line break.
 pub fn access(value: impl Fn(&str) -> Option<String>) -> HashMap<String, String> {
     let names = [KEY, SECRET, TOKEN, CA_BUNDLE, VIRTUAL_HOSTED].into_iter().chain(ENDPOINTS).chain(REGIONS);
     let values = names.filter_map(|name| Some((name.to_owned(), value(name)?.trim().to_owned())));
@@ -51,8 +51,8 @@ pub fn endpoint(access: &HashMap<String, String>) -> Option<&str> {
     ENDPOINTS.iter().find_map(|name| access.get(*name)).map(String::as_str)
 }
 
-/// Returns an error for a directory whose tables could be created but never read. The library decodes log paths twice, so it
-/// looks for `a%20b` in `a b`. It does not support GBK names either.
+/// Returns an error if the lake folder's path is not UTF-8 or contains a percent escape, because tables there could be created
+/// but never read. The Delta library decodes log paths twice, so it looks for `a%20b` in `a b`.
 pub fn check_folder_name(folder: &std::path::Path) -> Option<Fault> {
     let folder = std::path::absolute(folder).ok()?;
     let is_escape = |three: &[u8]| three[0] == b'%' && three[1..].iter().all(u8::is_ascii_hexdigit);
@@ -93,7 +93,8 @@ impl LogStoreFactory for S3 {
     }
 }
 
-/// Returns an error for an option that would make the library panic when it signs a request. Never quotes the value.
+/// Returns an error if an S3 option in `access` would make the storage library panic when it signs a request: an invalid
+/// endpoint URL, or a control character in the key id, token or region. The error never quotes the value.
 fn invalid_option(access: &HashMap<String, String>) -> Option<Fault> {
     let is_printable = |text: &str| text.bytes().all(|byte| byte.is_ascii_graphic());
     let is_server = |address: &str| {
@@ -145,8 +146,9 @@ pub(super) fn server(url: &Url, access: &HashMap<String, String>) -> Result<Amaz
     server.build().map_err(|error| Fault::new(LOCATION, error.to_string()).hint("set `lake.url` to `s3://<bucket>/<folder>`"))
 }
 
-/// Checks that an S3 server supports conditional writes. One that overwrites would let two concurrent commits both succeed,
-/// silently losing the first one's rows.
+/// Checks that the S3 server at `root` supports conditional writes, with `limit` as the timeout per request. A server that
+/// overwrites would let two concurrent commits both succeed, silently losing the rows of the first. Does nothing for a local
+/// folder.
 pub(super) async fn probe_conditional_writes(root: &Url, access: &HashMap<String, String>, limit: Duration) -> Result<(), Error> {
     if root.scheme() != "s3" {
         return Ok(());
@@ -185,8 +187,8 @@ fn access_error(root: &Url, error: &StorageError) -> Error {
     Faults(vec![fault.hint(format!("create the bucket, and give {KEY} permission to read, write, list and delete in it"))]).into()
 }
 
-/// Searches the error's source chain for a rejected certificate, because the library's own message ends at "error sending
-/// request".
+/// Searches the error's source chain for a rejected TLS certificate and returns a message about it, or `None` for other errors.
+/// The storage library's own message ends at "error sending request".
 fn certificate_error(error: &(dyn std::error::Error + 'static)) -> Option<String> {
     let message = error.to_string();
     match multi_host::certificate_rejection(&message) {

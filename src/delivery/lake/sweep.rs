@@ -27,8 +27,8 @@ pub(super) struct SweepResult {
     pub history: i64,
 }
 
-/// Deletes data files that no retained version refers to (left by a crash or replaced by a merge), expired log entries and
-/// redundant checkpoints. Keeps all files of the `spared` days.
+/// Vacuums a Delta table: deletes data files that no retained version refers to (left by a crash or replaced by compaction),
+/// expired log entries and redundant checkpoints. Keeps all data files whose ingest date is in the range `spared`.
 pub(super) async fn sweep(
     table: &Table,
     options: &LakeOptions,
@@ -64,8 +64,8 @@ pub(super) async fn sweep(
     Ok(SweepResult { removed, history: (i64::try_from(bytes).unwrap_or(i64::MAX) - table.bytes().await).max(0) })
 }
 
-/// Fails if the log refers to missing files, as after a copy that took the files before the log. Readers fail on them, and
-/// the files they replaced may be the only copy of their rows.
+/// Fails if the Delta log refers to data files that do not exist, as when a backup copied the files before the log. Readers
+/// fail on such a table, and the older files that the missing ones replaced may be the only copy of their rows.
 async fn check_no_missing_files(table: &Table) -> Result<(), Error> {
     let mut missing: HashSet<Path> = table.files().await?.iter().map(|file| file.object_store_path()).collect();
     let mut files = table.delta.object_store().list(None);
@@ -79,7 +79,8 @@ async fn check_no_missing_files(table: &Table) -> Result<(), Error> {
     Err(Faults(vec![Fault::new(MISSING, message).hint(hint)]).into())
 }
 
-/// Lists unreferenced files with a vacuum dry run. A real vacuum would also commit and clean the log on its own terms.
+/// Lists the data files that no retained table version refers to and that are older than both `min_age` and the table's
+/// retention. It uses a vacuum dry run, because a real vacuum would also commit and clean the log on its own terms.
 async fn unreferenced(table: &Table, min_age: Duration) -> Result<Vec<String>, Error> {
     let retention = table.delta.state().map_err(|error| table.error(error))?.table_config().deleted_file_retention_duration();
     let age = chrono::Duration::from_std(retention.max(min_age)).map_err(|error| Error::reason(&table.dataset, error))?;
@@ -110,8 +111,8 @@ async fn remove_partial(table: &Table, age: Duration) -> Result<usize, Error> {
     done.unwrap_or_else(|error| Err(error.into())).map_err(|error| Error::reason(&table.dataset, error))
 }
 
-/// Deletes expired log entries, at most up to the checkpoint in `_last_checkpoint`. The library would mistake a killed
-/// engine's partial checkpoint for a complete one.
+/// Deletes Delta log entries older than the table's log retention, at most up to the checkpoint named in `_last_checkpoint`.
+/// Without that bound, the Delta library would mistake a killed engine's partial checkpoint for a complete one.
 async fn shorten_log(table: &Table) -> Result<(), Error> {
     let config = table.delta.state().map_err(|error| table.error(error))?.table_config();
     if !config.enable_expired_log_cleanup() {

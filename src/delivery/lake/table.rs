@@ -49,13 +49,14 @@ pub(super) struct Table {
     timeout: Duration,
 }
 
-/// Awaits a storage operation with a timeout.
+/// Awaits a storage operation, and fails with `Error::TimedOut` for `dataset` if it takes longer than `limit`.
 pub(super) async fn limited<T>(dataset: &str, limit: Duration, work: impl Future<Output = T>) -> Result<T, Error> {
     let timed_out = |_| Error::TimedOut { dataset: dataset.to_owned(), seconds: limit.as_secs() };
     tokio::time::timeout(limit, work).await.map_err(timed_out)
 }
 
-/// Updates the state to the end of the log and caches its file list, which maintenance would otherwise reread every minute.
+/// Loads the table's state up to the latest commit in its Delta log and caches its file list, which maintenance would otherwise
+/// reread every minute.
 async fn update(delta: &mut DeltaTable) -> Result<(), DeltaTableError> {
     delta.update_state().await?;
     delta.state = Some(DeltaTableState::new(delta.eager_snapshot().await?));
@@ -76,7 +77,7 @@ impl Table {
         Ok(())
     }
 
-    /// Reloads the state from the log from scratch, as a reader would.
+    /// Discards the cached table state and rebuilds it from the Delta log, as a new reader would.
     pub(super) async fn reload_from_log(&mut self) -> Result<(), Error> {
         let mut delta = self.delta.clone();
         delta.state = None;
@@ -86,15 +87,15 @@ impl Table {
         Ok(())
     }
 
-    /// Returns whether the log at the table's path is still the one that was read. Mounting or unmounting a share replaces
-    /// it.
+    /// Returns whether the Delta log at the table's local path is still the log that was last read. Mounting or unmounting a
+    /// network share replaces it. Always true for an object store.
     pub(super) async fn is_in_place(&self) -> Result<bool, Error> {
         let Some((version, text)) = &self.last_commit else { return Ok(true) };
         Ok(self.entry(*version).await?.as_ref() == Some(text))
     }
 
-    /// Checks before a commit that the new file and the log are both still in place. A copy of the table may have only the
-    /// log.
+    /// Fails if the new data `file` is missing or the table's Delta log has been replaced, as when a share is mounted over the
+    /// folder. Call it before a commit, because a copy of the table may have only the log. Does nothing for an object store.
     pub(super) async fn confirm(&self, file: &Path) -> Result<(), Error> {
         if self.last_commit.is_none() {
             return Ok(());
@@ -117,7 +118,7 @@ impl Table {
         if self.is_in_place().await? { Ok(()) } else { Err(Error::reason(&self.dataset, "its log was replaced by another one")) }
     }
 
-    /// Returns the content of a commit file, or `None` if it is missing.
+    /// Returns the content of the Delta log's commit file for `version`, or `None` if that file is missing.
     async fn entry(&self, version: u64) -> Result<Option<Bytes>, Error> {
         let (store, path) = (self.delta.object_store(), commit_uri_from_version(Some(version)));
         let read = async { store.get(&path).await?.bytes().await };
@@ -128,7 +129,7 @@ impl Table {
         }
     }
 
-    /// Reloads the state if an earlier operation dropped it.
+    /// Loads the table's state from its Delta log if an earlier operation dropped the cached state.
     async fn loaded(&mut self) -> Result<(), Error> {
         if self.delta.state.is_none() { self.refresh().await } else { Ok(()) }
     }
@@ -156,7 +157,7 @@ impl Table {
         self.delta.version()
     }
 
-    /// The last transaction number of an application id; 0 for none.
+    /// Returns the last transaction number that the loaded Delta table has for the writer `app_id`, or 0 if it has none.
     pub(super) async fn transaction(&self, app_id: &str) -> Result<i64, Error> {
         let state = self.delta.state().map_err(|error| self.error(error))?;
         let log = self.delta.log_store();
@@ -164,10 +165,11 @@ impl Table {
         Ok(found.map_err(|error| self.error(error))?.unwrap_or(0))
     }
 
-    /// Appends with an application transaction and returns the new version. Concurrent appends by others are allowed.
+    /// Commits `actions` as an append tagged with the writer's Delta `transaction`, and returns the new table version.
+    /// Concurrent appends by other writers are allowed.
     ///
-    /// Returns [`Error::Conflict`] after a concurrent commit with the same application id, or after a column change, past
-    /// which the library does not check for a fence.
+    /// Returns [`Error::Conflict`] after a concurrent commit with the same application id. It also does so after a column
+    /// change, past which the library does not check for a fence (an empty commit that blocks a late write).
     pub(super) async fn append(&mut self, actions: Vec<Action>, transaction: Transaction) -> Result<u64, Error> {
         let write =
             DeltaOperation::Write { mode: SaveMode::Append, partition_by: Some(vec![INGEST_DATE.to_owned()]), predicate: None };
@@ -181,8 +183,9 @@ impl Table {
         }
     }
 
-    /// Commits a compaction on exactly the loaded version, and returns `None` on a conflict. The library's own check misses
-    /// two rewrites that remove the same file.
+    /// Commits a compaction directly on top of the loaded table version, and returns the new version, or `None` if another
+    /// commit came first. It never retries, because the Delta library's own conflict check misses two compactions that remove
+    /// the same file.
     pub(super) async fn rewrite(
         &mut self,
         actions: Vec<Action>,
@@ -198,8 +201,8 @@ impl Table {
         }
     }
 
-    /// Makes one commit. The inner error is a rejected transaction. The outer error means that the outcome is unknown or the
-    /// storage failed.
+    /// Commits `actions` to the Delta log, fsyncs the commit, and returns the new table version. The inner error is a rejected
+    /// transaction. The outer error means that the outcome is unknown or the storage failed.
     async fn commit(
         &mut self,
         actions: Vec<Action>,
@@ -234,7 +237,7 @@ impl Table {
         Ok(Ok(version))
     }
 
-    /// Fsyncs a commit file.
+    /// Fsyncs the Delta log's commit file for `version`. Does nothing for an object store.
     pub(super) async fn flush_commit(&self, version: u64) -> Result<(), Error> {
         self.flush(&commit_uri_from_version(Some(version))).await
     }
@@ -268,7 +271,8 @@ impl Table {
     }
 }
 
-/// Returns commit properties without checkpoints or log cleanup, which [`super::maintain`] does.
+/// Returns Delta commit properties that turn off automatic checkpoints and log cleanup, because [`super::maintain`] performs
+/// those tasks.
 fn properties() -> CommitProperties {
     CommitProperties::default().with_create_checkpoint(false).with_cleanup_expired_logs(Some(false))
 }

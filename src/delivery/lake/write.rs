@@ -65,7 +65,8 @@ struct EncodedBatch {
 }
 
 impl Writer {
-    /// Resolves a pending batch from an earlier run, and loads the last transaction number.
+    /// Completes or discards the batch that this writer left pending in the intent log, if any. Then loads the writer's last
+    /// Delta transaction number from the intent log and the table.
     pub(super) async fn recover(&mut self) -> Result<(), Error> {
         // No fence can be written to a table with unsupported features. Leave its batch pending, so that the hub can start.
         if let Some(pending) =
@@ -80,7 +81,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Reopens the table if its log was replaced, and marks the batches that the new log lacks.
+    /// Reopens the table if its Delta log was replaced, as by mounting a share, and marks the committed batches that the new
+    /// log lacks as missing in the intent log.
     pub(super) async fn reopen_if_replaced(&mut self) -> Result<(), Error> {
         if self.table.is_in_place().await? {
             return Ok(());
@@ -93,8 +95,8 @@ impl Writer {
         self.sync_with_table(&self.app_id.clone()).await.map(drop)
     }
 
-    /// Refreshes the table and returns its last transaction number. Marks later committed batches as missing, which is
-    /// possible only before the next commit raises the number.
+    /// Refreshes the Delta table and returns its last transaction number for `app_id`. Batches that the intent log shows as
+    /// committed after that number are marked as missing, which can be detected only before the next commit raises the number.
     async fn sync_with_table(&mut self, app_id: &str) -> Result<i64, Error> {
         // Read the intent log first, so that a concurrent commit is not mistaken for a missing batch.
         let (done, was_missing) = self.intent_log.last_done(app_id).await?;
@@ -106,7 +108,8 @@ impl Writer {
         Ok(found)
     }
 
-    /// Resolves a pending batch: marks it done if the table has it, or else commits a fence and deletes it.
+    /// Settles a batch whose commit outcome is unknown. If the Delta table has its transaction number, marks it as committed.
+    /// Otherwise writes an empty commit that blocks a late write of the batch, and deletes the batch from the intent log.
     pub(super) async fn resolve(&mut self, pending: &Batch) -> Result<(), Error> {
         for _ in 0..ATTEMPTS {
             let found = self.sync_with_table(&pending.app_id).await?;
@@ -133,7 +136,8 @@ impl Writer {
         if self.options.step_hook.goes_on(step) { Ok(()) } else { Err(Error::Stopped) }
     }
 
-    /// Returns the batches that already contain some of the deliveries, after resolving pending ones.
+    /// Maps the id of each delivery in `batch` that is already in the table to the committed batch that wrote it. First
+    /// completes or discards any pending batch that contains one of the deliveries.
     async fn existing_batches(&mut self, batch: &[&Delivery]) -> Result<HashMap<String, Batch>, Error> {
         for _ in 0..ATTEMPTS {
             let existing = self.intent_log.batches_of(batch.iter().map(|delivery| delivery.id.as_str())).await?;
@@ -150,7 +154,8 @@ impl Writer {
         Err(Error::Conflict { dataset: self.table.dataset.clone() })
     }
 
-    /// Converts the new deliveries to columns. Invalid ones get a rejection in `outcomes`.
+    /// Converts the deliveries that have no entry in `outcomes` to Arrow columns, and adds an entry for each: a rejection if it
+    /// is invalid, or else `Delivered` with an empty receipt that the caller fills in.
     async fn encode(&self, batch: &[&Delivery], outcomes: &mut HashMap<String, Outcome>) -> Result<EncodedBatch, Error> {
         let mut rows = Rows::new(&self.columns, batch.len()).not_before(self.taken_by);
         let mut deliveries = Vec::with_capacity(batch.len());
@@ -179,7 +184,8 @@ impl Writer {
         Ok(EncodedBatch { rows, deliveries, taken_by })
     }
 
-    /// Claims, uploads and commits a batch. Returns `None` if another writer interfered and the caller must retry.
+    /// Stores the batch as pending in the intent log, uploads its Parquet file, commits that to the Delta table and marks the
+    /// batch as committed. Returns `None` if another writer interfered and the caller must retry.
     async fn commit(&mut self, encoded: &EncodedBatch) -> Result<Option<Batch>, Error> {
         if !self.table.is_log_complete().await? {
             // Reload the table from its log, as a reader would.
@@ -245,8 +251,8 @@ impl Writer {
     }
 }
 
-/// Writes one batch and returns an outcome per delivery id. The commit runs in its own task, so a cancelled caller cannot
-/// interrupt it.
+/// Writes deliveries to the writer's Delta table, skipping any that were written before, and returns an outcome per delivery
+/// id. The commit runs in its own task, so a cancelled caller cannot interrupt it.
 pub(super) async fn write(mut writer: OwnedMutexGuard<Writer>, batch: &[&Delivery]) -> Result<HashMap<String, Outcome>, Error> {
     writer.reopen_if_replaced().await?;
     // Check before claiming a batch, because the fence commit that would undo the claim would fail too.

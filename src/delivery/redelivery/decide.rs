@@ -17,20 +17,20 @@ pub(super) enum Decision {
     Lost,
 }
 
-/// The latest version of an object.
+/// The latest version of a record.
 struct LatestVersion {
     event: String,
     sequence: i64,
     is_deleted: bool,
 }
 
-/// The stored state of the objects of missed deliveries.
+/// The stored state of the records that missed deliveries refer to.
 pub(super) struct ObjectStates {
     latest: BTreeMap<String, LatestVersion>,
     /// The latest and the stored versions, as pairs of event ID and receiver. A duplicate is routed to no receiver.
     routed_to: BTreeSet<(String, String)>,
     records: BTreeMap<String, Event>,
-    /// By object and receiver, whether the last delivery was a withdrawal.
+    /// By record id and receiver, whether the last delivery was a withdrawal.
     withdrawn: BTreeMap<(String, String), bool>,
 }
 

@@ -8,7 +8,8 @@ use std::{collections::BTreeMap, time::Instant};
 pub(super) struct DepthAges(BTreeMap<String, (i64, Instant)>);
 
 impl DepthAges {
-    /// Returns the milliseconds since the row with timestamp `at` was first seen.
+    /// Returns the milliseconds since this process first saw the timestamp `at` on the queue's `queue_depth` row. A new
+    /// timestamp is remembered as first seen at `now`, and gives 0.
     pub(super) fn age(&mut self, queue: &str, at: i64, now: Instant) -> i64 {
         let seen = self.0.entry(queue.to_owned()).or_insert((at, now));
         if seen.0 != at {

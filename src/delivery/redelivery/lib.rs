@@ -46,7 +46,8 @@ const STALE_MS: i64 = 10_000;
 /// The interval between searches for deliveries that only reconciliation shows as open.
 const FULL_SEARCH_INTERVAL_MS: i64 = clock::DAY_MS;
 
-/// Runs until cancelled. `failures` counts the searches that failed or could not start.
+/// Until cancelled, compares queue depths with the deliveries that the database counts as outstanding, and resends those lost
+/// from the bus. `failures` counts the searches for lost deliveries that failed or could not start.
 pub fn run(hub: Arc<Hub>, failures: Arc<AtomicU32>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(watch_queues(hub, failures, cancel))
 }
@@ -75,8 +76,9 @@ async fn watch_queues(hub: Arc<Hub>, failures: Arc<AtomicU32>, cancel: Cancellat
 struct StepCounter(u32);
 
 impl StepCounter {
-    /// Records a step and returns whether it counts as a failed search. Sampling fails occasionally, for example at startup, so
-    /// it only counts after no window has ended for three window lengths.
+    /// Counts one queue sampling step, and returns whether its failure counts as a failed search for lost deliveries. Sampling
+    /// fails occasionally, for example at startup, so a failure counts only if the step ended a window of samples, or no window
+    /// has ended for three window lengths.
     fn record(&mut self, window_ended: bool, failed: bool) -> bool {
         self.0 += 1;
         let counts = failed && (window_ended || self.0 >= 3 * WINDOW_SAMPLES);
@@ -227,7 +229,7 @@ impl SampleWindow {
         self.previous = Some(sample.clone());
     }
 
-    /// Ends the window and starts a new one. Returns:
+    /// Ends this series of queue samples and starts a new series. Returns:
     ///
     /// - the number of deliveries missing in every sample, by receiver
     /// - the receivers whose queues stayed empty, or `None` if the router's queues did not

@@ -29,7 +29,9 @@ pub(super) struct MissedDelivery {
     pub(super) dispute: Option<String>,
 }
 
-/// Returns the deliveries in a page of the ledger that have neither a receipt nor a dead letter.
+/// Returns the deliveries routed in a `page` of the audit log that have neither a receipt nor a dead letter. It considers only
+/// receivers with a positive count in `missing`, and only deliveries for which `is_settled(receiver, routing time)` says that
+/// they can no longer be queued.
 pub(super) async fn missed(
     hub: &Hub,
     page: &[LedgerRow],
@@ -52,7 +54,8 @@ pub(super) async fn missed(
     Ok(missed)
 }
 
-/// Fills in each delivery's schema, object ID and partition key.
+/// Fills in each missed delivery's schema, the id of its record (`object`) and its partition key, which the audit log entry
+/// does not contain.
 pub(super) async fn resolve_objects(hub: &Hub, missed: &mut [MissedDelivery]) -> Result<(), Error> {
     let mut keys = Vec::new();
     for MissedDelivery { stub: stands, .. } in &*missed {

@@ -31,8 +31,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum `Retry-After` delay that is honoured.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(300);
 
-/// Processes one partner's resends until cancelled. `needs_new_id` is true if its deliveries go to a mailbox or into files, which
-/// already know the original delivery IDs.
+/// Sends the deliveries that the lane's partner has asked to receive again, until cancelled. Set `needs_new_id` if its
+/// deliveries go to a mailbox or into files, which would skip a delivery ID that they already have.
 pub fn run(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(process_resends(hub, lane, needs_new_id, cancel))
 }
@@ -48,7 +48,8 @@ async fn process_resends(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, can
     }
 }
 
-/// Sends one batch of resends and returns the delay before the next.
+/// Sends one batch of the partner's requested resends and stores their outcomes. Returns the delay before the next batch.
+/// `needs_new_id` gives each resend a new delivery ID, which mailboxes and files require.
 async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueue) -> Result<Duration, Error> {
     let partner = lane.subscription();
     let first = queue.first(&hub.store, partner.as_str(), lane.batch_size()).await?;
@@ -88,7 +89,8 @@ async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueu
     Ok(pause)
 }
 
-/// Returns whether the partner is paused, or another process is responsible for sending.
+/// Returns whether this process must hold back the partner's resends, because the partner is paused or an older process is
+/// responsible for sending them.
 async fn must_wait(hub: &Hub, partner: &str) -> Result<bool, Error> {
     if control::is_paused(&hub.store, PauseTarget::Partner, partner).await? {
         return Ok(true);
@@ -98,9 +100,9 @@ async fn must_wait(hub: &Hub, partner: &str) -> Result<bool, Error> {
     Ok(may_be_several && defers_to_older_process(&process::list(&hub.store).await?, &hub.process.id, partner))
 }
 
-/// Returns whether an older live process should send to the partner instead of this one. Only processes that announce that
-/// they can send count, since one with the same files may still lack the keys. Processes with different partner files are
-/// ignored, since they may have an outdated URL.
+/// Returns whether a live process in `all` that is older than the process `id` should send the partner's resends instead. Only
+/// processes that announce that they can send count, since a process with the same files may still lack the keys. Processes
+/// with different partner files are ignored, since they may have an outdated URL.
 fn defers_to_older_process(all: &[Process], id: &str, partner: &str) -> bool {
     let Some(this) = all.iter().find(|process| process.id == id) else { return false };
     let sends = process::sends_to(partner);
@@ -110,7 +112,8 @@ fn defers_to_older_process(all: &[Process], id: &str, partner: &str) -> bool {
     })
 }
 
-/// Returns the resends that may be sent, with their deliveries. The others are marked as lost or refused.
+/// Loads the stored copies for the resend requests in `first`, and returns the requests that may be sent and their deliveries,
+/// in the same order. A request is marked as lost if its copy is gone, or as refused if no agreement permits it any more.
 async fn prepare_batch<'a>(
     hub: &Hub,
     partner: &SubscriptionId,

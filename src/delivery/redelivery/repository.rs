@@ -13,7 +13,8 @@ use model::{
 /// How long a search lease keeps other processes from running the same search.
 pub(crate) const LEASE_MS: i64 = 120_000;
 
-/// Tries to take the named search lease, and returns whether this process got it.
+/// Tries to take the lease `name`, which keeps other processes from running the same search for lost messages. Returns `false`
+/// if any process took it within the last `interval_ms`.
 pub(crate) async fn try_lease(store: &Store, name: &str, interval_ms: i64) -> Result<bool, Error> {
     let sql = "INSERT INTO astray (subscription, at, sent, past, lost) VALUES ($1, $2, 0, 0, 0) \
                ON CONFLICT (subscription) DO UPDATE SET at = excluded.at WHERE astray.at NOT BETWEEN $3 AND $4";
@@ -30,7 +31,8 @@ pub(crate) struct SearchCounts {
     pub lost: i64,
 }
 
-/// Adds the results of a search to each receiver's totals.
+/// Adds the numbers of resent, superseded and lost deliveries from one search for lost deliveries to each receiver's stored
+/// totals.
 pub(crate) async fn add_search_counts(tx: &mut Tx, counts: &BTreeMap<&str, SearchCounts>) -> Result<(), Error> {
     let rows: Value = counts.iter().map(|(to, counts)| json!([to, counts.sent, counts.superseded, counts.lost])).collect();
     let sql = "INSERT INTO astray (subscription, at, sent, past, lost) SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), \
@@ -63,7 +65,8 @@ pub(crate) struct BacklogFigure {
     pub at: i64,
 }
 
-/// Reads the outstanding deliveries, queue depths and open records in one statement, so that they are consistent.
+/// Reads each receiver's outstanding deliveries, each queue's depth and oldest message age, and the number of records with a
+/// delivery in flight. It uses one SQL statement, so that the figures are consistent.
 pub(crate) async fn backlog_figures(store: &Store) -> Result<Vec<BacklogFigure>, Error> {
     let sql = "SELECT 'owed', subscription, CAST(SUM(messages) AS BIGINT), CAST(0 AS BIGINT) FROM owed GROUP BY subscription \
                UNION ALL SELECT 'queue', queue, messages, at FROM queue_depth \
@@ -85,14 +88,15 @@ pub(crate) async fn backlog_figures(store: &Store) -> Result<Vec<BacklogFigure>,
 pub(crate) struct SettledDeliveries(BTreeSet<(String, String)>);
 
 impl SettledDeliveries {
-    /// Returns whether the delivery of this occurrence to `receiver` is among them.
+    /// Returns whether `delivery` has a receipt, or its `occurrence` (one pass of an event through the hub) has a dead letter
+    /// for `receiver`.
     pub(crate) fn contains(&self, delivery: &DeliveryId, occurrence: &Occurrence, receiver: &str) -> bool {
         self.0.contains(&(delivery.as_str().to_owned(), String::new()))
             || self.0.contains(&(occurrence.as_str().to_owned(), receiver.to_owned()))
     }
 }
 
-/// Finds the receipts and dead letters of these deliveries.
+/// Returns which of these deliveries, each given with its event id, have a receipt or were dead-lettered during delivery.
 pub(crate) async fn settled_deliveries(
     store: &Store,
     deliveries: &[(&DeliveryId, &EventId)],
@@ -111,7 +115,7 @@ pub(crate) struct ResendRequest {
     pub(crate) delivery: String,
 }
 
-/// Loads up to `limit` open resends, ordered by request and then by original delivery order.
+/// Loads up to `limit` of a partner's open resend requests, ordered by request time and then by the original delivery order.
 pub(crate) async fn open_resends(store: &Store, partner: &str, limit: usize) -> Result<Vec<ResendRequest>, Error> {
     // Join and sort only the requests within the limit, however many replays wait behind them.
     let sql = "SELECT r.id, r.delivery_id FROM partner_resend r LEFT JOIN partner_sent s ON s.delivery_id = r.delivery_id \
@@ -150,8 +154,8 @@ impl ResendOutcome {
     }
 }
 
-/// Sets the final state of resends, by ID. It never overwrites `sent`, so if two processes with different partner files send,
-/// the successful one wins.
+/// Sets the final state of resend requests, given as pairs of request ID and outcome. It never overwrites `sent`, so if two
+/// processes with different partner files attempt the same resend, the successful attempt wins.
 pub(crate) async fn settle_resends(tx: &mut Tx, outcomes: &[(&str, ResendOutcome)]) -> Result<(), Error> {
     let sql = "UPDATE partner_resend SET state = value ->> 1 FROM {rows} \
                WHERE partner_resend.id = value ->> 0 AND COALESCE(partner_resend.state <> 'sent', FALSE)";
@@ -159,8 +163,8 @@ pub(crate) async fn settle_resends(tx: &mut Tx, outcomes: &[(&str, ResendOutcome
     tx.execute(sql, &[rows]).await.map(drop)
 }
 
-/// Deletes about `batch` of the oldest sent resends before `before`, and returns their number.
-/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+/// Deletes about `batch` of the oldest completed resend requests made before `before` (Unix milliseconds), and returns their
+/// number. The SQL gives a time range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
 pub async fn delete_oldest_sent_resends(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
     let sql = format!(
         "DELETE FROM partner_resend WHERE state = 'sent' AND at BETWEEN 0 AND COALESCE((SELECT at FROM partner_resend WHERE \
@@ -169,7 +173,8 @@ pub async fn delete_oldest_sent_resends(store: &Store, before: i64, batch: u64) 
     store.write(&sql, &[before.into()]).await
 }
 
-/// Like [`delete_oldest_sent_resends`], for lost and refused resends.
+/// Deletes about `batch` of the oldest lost or refused resend requests made before `before` (Unix milliseconds), and returns
+/// their number.
 pub async fn delete_oldest_failed_resends(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
     let sql = format!(
         "DELETE FROM partner_resend WHERE state IN ('lost', 'refused') AND at BETWEEN 0 AND COALESCE((SELECT at FROM \
@@ -178,8 +183,8 @@ pub async fn delete_oldest_failed_resends(store: &Store, before: i64, batch: u64
     store.write(&sql, &[before.into()]).await
 }
 
-/// Returns the receivers whose lost deliveries were last handled after `time`, each with the number resent so far. Returns nothing
-/// for a database that has not been migrated.
+/// Returns the receivers for which a search last handled lost deliveries after `time` (Unix milliseconds), each with its total
+/// of resent deliveries if that is above zero. Returns nothing for a database that has not been migrated.
 pub async fn resent_after(store: &Store, time: i64) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT subscription, sent FROM astray WHERE sent > 0 AND at > $1 ORDER BY subscription";
     let rows = store.read_if_exists("astray", sql, &[time.into()]).await?;
@@ -193,7 +198,8 @@ pub struct ResendSummary {
     pub requested_at: i64,
 }
 
-/// Lists the resend requests of one delivery after the given time and ID, oldest first.
+/// Lists up to `limit` of a partner's requests to resend one delivery, oldest first. The page starts after the request with the
+/// time `after_at` (Unix milliseconds) and the ID `after_id`.
 pub async fn resends_of_delivery(
     store: &Store,
     partner: &str,
@@ -208,13 +214,14 @@ pub async fn resends_of_delivery(
     Ok(rows.iter().map(|row| ResendSummary { id: row.text(0), state: row.text(1), requested_at: row.int(2) }).collect())
 }
 
-/// Returns whether a resend with this ID was requested before the time `before`.
+/// Returns whether a resend request with this ID was made before the time `before` (Unix milliseconds).
 pub async fn has_resend_before(store: &Store, id: &str, before: i64) -> Result<bool, Error> {
     let sql = "SELECT r.id FROM partner_resend r WHERE r.id = $1 AND r.at < $2 LIMIT 1";
     Ok(!store.read(sql, &[id.into(), before.into()]).await?.is_empty())
 }
 
-/// Requests the resend of one delivery. An existing request with this ID is left unchanged.
+/// Stores a partner's request, with the ID `id`, to receive one delivery again. An existing request with this ID is left
+/// unchanged.
 pub async fn request_resend(store: &Store, id: &str, partner: &str, delivery_id: &str) -> Result<(), Error> {
     let sql =
         "INSERT INTO partner_resend (id, partner, delivery_id, state, at) VALUES ($1, $2, $3, 'open', $4) ON CONFLICT DO NOTHING";
@@ -229,7 +236,8 @@ pub struct ReplayRange<'a> {
     pub to: i64,
 }
 
-/// Returns whether a replay with this ID requested a delivery of the range before the time `before`.
+/// Returns whether the replay `id` (a partner's request to resend all deliveries in a time range) had already requested any
+/// delivery in `range` before the time `before` (Unix milliseconds).
 pub async fn has_replay_before(store: &Store, id: &str, before: i64, range: ReplayRange<'_>) -> Result<bool, Error> {
     let sql = "SELECT r.id FROM partner_sent s CROSS JOIN partner_resend r \
                WHERE s.partner = $3 AND s.at >= $4 AND s.at < $5 AND r.id = $1 || '-' || s.delivery_id AND r.at < $2 LIMIT 1";
@@ -237,8 +245,8 @@ pub async fn has_replay_before(store: &Store, id: &str, before: i64, range: Repl
     Ok(!store.read(sql, &args).await?.is_empty())
 }
 
-/// Requests the resend of every stored copy in the range. The request IDs are derived from `id` and the delivery, so a repeat
-/// adds no rows.
+/// Stores a resend request for every delivery in `range` of which the hub still has a copy. Each request's ID is derived from
+/// the replay's `id` and the delivery ID, so repeating the call adds no rows.
 pub async fn request_replay(store: &Store, id: &str, range: ReplayRange<'_>) -> Result<(), Error> {
     // SQLite accepts `ON CONFLICT` after a SELECT only if the SELECT has a WHERE clause, as this one does.
     let sql = "INSERT INTO partner_resend (id, partner, delivery_id, state, at) \

@@ -94,15 +94,16 @@ pub(super) async fn resend_missed(hub: &Hub, mut missed: Vec<MissedDelivery>, ca
     publish(hub, messages, sent, superseded, lost, cancel).await
 }
 
-/// Builds the receiver's copy of an event. A rebuilt delete has no record to select an agreement by, so it keeps its original
-/// purpose if the partner still has that purpose.
+/// Builds the version of `event` that the receiver `to` may get today, or `None` if no agreement allows it. A rebuilt delete
+/// has no record content to select an agreement by, so it keeps its original `purpose` if the partner still has that purpose.
 fn copy_of(agreements: &Agreements, event: &Event, to: &str, purpose: &str) -> Option<Outgoing> {
     let today = clock::today();
     let same_purpose = if event.is_deletion() { agreements.for_purpose(to, purpose, event, today) } else { None };
     same_purpose.or_else(|| agreements.outgoing(event, today).into_iter().find(|copy| copy.subscription.as_str() == to))
 }
 
-/// Publishes the messages of the `sent` deliveries, and records the outcome of all deliveries.
+/// Publishes `messages`, which repeat the deliveries in `sent`, then stores the outcome of the `sent`, `superseded` and `lost`
+/// deliveries. A message too large for the bus counts as lost. Stores nothing if publishing is cancelled.
 async fn publish(
     hub: &Hub,
     mut messages: Vec<Ordered>,
@@ -124,7 +125,8 @@ async fn publish(
     }
 }
 
-/// Rebuilds merge and split notifications from the person index, by delivery ID. The hub keeps no copy of them.
+/// Rebuilds the person merge and split notifications among the `lost` deliveries from the person index, because the hub keeps
+/// no copy of them. Returns the messages by delivery ID.
 async fn rebuild_key_changes(hub: &Hub, lost: &[MissedDelivery]) -> Result<BTreeMap<String, Message>, Error> {
     let events: BTreeSet<String> =
         lost.iter().filter(|one| one.stub.system_name() == SYSTEM).map(|one| one.stub.id.as_str().to_owned()).collect();
@@ -135,8 +137,8 @@ async fn rebuild_key_changes(hub: &Hub, lost: &[MissedDelivery]) -> Result<BTree
     Ok(readable(notify::lost_notifications(&hub.store, &events, &entitled).await)?.unwrap_or_default())
 }
 
-/// Returns `None` if the archive or a stored copy cannot be read. That delivery becomes a dead letter, and the search for the
-/// others continues.
+/// Converts an error about an unreadable archive or stored copy into `Ok(None)`, and passes other results through. The affected
+/// delivery then becomes a dead letter, and the search for other lost deliveries continues.
 fn readable<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     match result {
         Err(error @ Error::Incompatible(_)) if !error.is_infrastructure_error() => Ok(None),
@@ -144,7 +146,9 @@ fn readable<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     }
 }
 
-/// Updates the ledger, reconciliation and dead letters in one transaction. Resent deliveries stay outstanding.
+/// Writes what became of missed deliveries to the audit log and reconciliation in one transaction. `lost` deliveries become
+/// parked dead letters, `superseded` deliveries become discarded dead letters, and the resent deliveries in `sent` stay
+/// outstanding.
 async fn record_outcomes(
     hub: &Hub,
     sent: &[MissedDelivery],
@@ -182,7 +186,8 @@ async fn record_outcomes(
     tx.commit().await
 }
 
-/// Builds a dead letter without a body, which therefore cannot be replayed.
+/// Builds the dead letter for a delivery that was lost with its queue: `Discarded` if the receiver gets a later version,
+/// otherwise with a hint for recovery. It has no body, and therefore cannot be replayed.
 fn dead_letter(hub: &Hub, missed: &MissedDelivery, state: State) -> DeadLetter {
     let system = missed.stub.system_name();
     let fault = match state {

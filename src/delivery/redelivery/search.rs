@@ -22,14 +22,15 @@ const SETTLED_MS: i64 = 30_000;
 /// The margin of error of the arrival time of a queue's oldest message.
 const HEAD_MARGIN_MS: i64 = 5_000;
 
-/// Returns the time before which a delivery without a receipt cannot be in a queue whose oldest message arrived at `head`.
-/// Treating a younger delivery as lost would hide one that really is, and would write off a delivery that still arrives.
+/// Returns the time before which a routed delivery can no longer be in its receiver's queue. `head` is when the queue's oldest
+/// message arrived, or `None` if it is empty, and all times are Unix milliseconds. Treating a younger delivery as lost would
+/// hide a real loss, and would write off a delivery that still arrives.
 fn settled(head: Option<i64>, now: i64) -> i64 {
     (now - SETTLED_MS).min(head.map_or(i64::MAX, |head| head - HEAD_MARGIN_MS))
 }
 
-/// Returns whether a delivery routed at time `at` can no longer be in its queue. If its timestamp is far in the future, only an
-/// empty queue proves that.
+/// Returns whether a delivery routed at time `at` can no longer be in its queue. `head` is when the queue's oldest message
+/// arrived, or `None` if it is empty. If `at` is far in the future, only an empty queue proves that the delivery is gone.
 fn is_in_no_queue(at: i64, head: Option<i64>, now: i64) -> bool {
     at < settled(head, now) || (head.is_none() && at > now + SETTLED_MS)
 }
@@ -40,8 +41,8 @@ fn is_before(at: i64, day: &str) -> bool {
     clock::day_of(at + clock::DAY_MS).as_str() < day
 }
 
-/// Replays again the dead letters whose replay was lost from the bus: those for the router, whose queues are empty, and those for
-/// `idle` receivers.
+/// Schedules another replay for dead letters whose replay message was lost from the bus: those replayed to the router, and
+/// those replayed to the `idle` receivers, whose queues are empty. Call it only while the router's queues are empty.
 pub(super) async fn replay_lost_dead_letters(store: &Store, idle: &BTreeSet<String>) -> Result<(), Error> {
     let underway = dead_letters::repository::underway_targets(store).await?;
     for row in underway.iter().filter(|row| row.stage != "deliver" || idle.contains(&row.subscription)) {
@@ -55,8 +56,8 @@ pub(super) async fn replay_lost_dead_letters(store: &Store, idle: &BTreeSet<Stri
     Ok(())
 }
 
-/// Searches for the given number of missing deliveries per receiver, newest first, and resends them. `heads` has the arrival time
-/// of each queue's oldest message.
+/// Searches the audit log, newest first, for deliveries that were lost from the bus, and resends them in their original order.
+/// `missing` says how many to find per receiver, and `heads` when the oldest message in each receiver's queue arrived.
 pub(super) async fn search(
     hub: &Hub,
     mut missing: BTreeMap<String, i64>,

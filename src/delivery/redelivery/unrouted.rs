@@ -27,7 +27,8 @@ const SWEEP_BATCH: i64 = 2_048;
 const MAX_PER_LEASE: i64 = 100_000;
 const PAGE: usize = 128;
 
-/// Deletes the messages that a router has counted. It scans the whole outbox, which takes 0.2 seconds for 100,000 rows.
+/// Deletes the messages that have reached a router from the outbox, which keeps records that have no source to reread. It scans
+/// the whole outbox, which takes 0.2 seconds for 100,000 rows.
 pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
     let mut after = String::new();
     loop {
@@ -38,7 +39,8 @@ pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
     }
 }
 
-/// Returns whether a record published before the time `before` has been neither counted by a router nor republished since.
+/// Returns whether the outbox holds a record that was last published before `before` (Unix milliseconds) and has not reached a
+/// router. It first deletes the outbox messages that have reached a router.
 ///
 /// # Errors
 /// The database failed.
@@ -47,8 +49,8 @@ pub async fn has_unrouted(store: &Store, before: i64) -> Result<bool, Error> {
     arrival::outbox_has_before(store, before).await
 }
 
-/// Republishes, in their original order, the messages published before `front`, the time up to which the routers have processed
-/// their queues. Call [`sweep`] first.
+/// Republishes, in their original order, the outbox messages published before `front`, the time up to which the routers have
+/// processed their queues, because they were lost. Does nothing if the lease for this is taken. Call [`sweep`] first.
 pub(super) async fn republish(
     bus: &dyn Bus,
     store: &Store,
@@ -86,8 +88,9 @@ pub(super) async fn republish(
     Ok(())
 }
 
-/// Returns the messages of a page to republish, both parsed and as published. A message that has a dead letter is deleted
-/// instead. Such a message has no arrival row if the broker dead-lettered it, it was replayed, or the router could not parse it.
+/// Loads the outbox messages with the occurrence ids in `page`, and returns their parsed events and their original bytes. A
+/// message that has a dead letter is deleted from the outbox instead. No router has counted such a message if the broker
+/// dead-lettered it, it was replayed, or the router could not parse it.
 async fn load_lost(store: &Store, keys: &Keys, page: &[String]) -> Result<(Vec<Event>, Vec<Vec<u8>>), Error> {
     let rows = arrival::outbox_messages(store, page).await?;
     let mut opened = Vec::new();

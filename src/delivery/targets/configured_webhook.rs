@@ -21,7 +21,8 @@ pub struct ConfiguredWebhook {
 }
 
 impl ConfiguredWebhook {
-    /// Wraps the webhook of this partner.
+    /// Creates the delivery target for the webhook in a partner's file, and sets the webhook's initial `dataschema` URL prefix
+    /// from the database or the partner file.
     ///
     /// # Errors
     /// The database failed.

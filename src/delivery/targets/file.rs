@@ -48,7 +48,8 @@ impl FileTarget {
         Ok(Self { hub: Arc::clone(hub), partner: partner.to_owned(), files, opened: clock::millis() })
     }
 
-    /// Makes sure that every delivery of the batch is in an uploaded file. Returns the file name for each delivery ID.
+    /// Puts each delivery of the batch into a file unless it already has one, and uploads those files to the partner unless
+    /// they are already uploaded. Returns the file name for each delivery ID.
     async fn deliver_batch(&self, batch: &[Delivery]) -> Result<BTreeMap<String, String>, Fault> {
         let mut names = self.assigned_files(batch).await.map_err(|error| error.fault())?;
         if !names.is_empty() {
@@ -69,7 +70,8 @@ impl FileTarget {
         Ok(names)
     }
 
-    /// Decrypts a stored file. A damaged file is abandoned and gives `None`, so that it does not block others.
+    /// Decrypts a stored delivery file. A damaged file gives `None` and is abandoned, so that it does not block others. If it
+    /// was never uploaded, its deliveries go into a new file.
     async fn bytes(&self, file: &PendingFile) -> Result<Option<Vec<u8>>, Error> {
         let (store, keys, name) = (&self.hub.store, &self.hub.keys, file.name.as_str());
         if let Some(bytes) = keys.open(&file.encrypted_body) {
@@ -125,7 +127,8 @@ impl FileTarget {
             .hint("mount its share, or create `out` if the folder has changed"))
     }
 
-    /// Uploads these files in order.
+    /// Uploads these delivery files to the partner's folder in order, and marks each as uploaded. Skips a damaged file, and a
+    /// repeat upload whose records the agreements no longer permit.
     async fn upload(&self, files: Vec<PendingFile>) -> Result<(), Fault> {
         for file in files {
             let Some(bytes) = self.bytes(&file).await.map_err(|error| error.fault())? else { continue };

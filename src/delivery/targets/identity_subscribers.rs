@@ -21,7 +21,8 @@ use model::{
 use runtime::{Hub, agreement_audit};
 use settings::keys::Keys;
 
-/// Returns the partners that are entitled to merge and split notifications.
+/// Returns the partners that are entitled to notifications of person merges and splits, because an agreement gives or once gave
+/// them person records or readable person keys (the hub's pseudonymous person IDs).
 ///
 /// # Errors
 /// The database failed, or another router with newer partner files must send the notifications.
@@ -32,15 +33,16 @@ pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
     entitled_partners(&hub).await
 }
 
-/// Returns whether another live router has newer partner files. During a rollout, new routers give keys to partners that old
-/// ones do not know, and each change is published only once.
+/// Returns whether a live process in `routers` has newer partner files than `this` process. During a rollout, new routers send
+/// person keys to partners that old routers do not know, and each person merge or split is announced only once.
 fn is_outdated(this: &Process, routers: &[Process]) -> bool {
     let since = |one: &Process| one.plans.get(process::RENEWED).and_then(|at| at.parse().ok()).unwrap_or(one.started_at);
     let is_newer = |other: &Process| since(other) > since(this) && other.plans.get("partners") != this.plans.get("partners");
     routers.iter().any(|other| other.is_alive() && is_newer(other))
 }
 
-/// Like [`partners`], but takes a borrowed hub and skips the check for newer routers.
+/// Returns the partners that are entitled to notifications of person merges and splits. Unlike [`partners`], it does not fail
+/// when another router has newer partner files.
 pub async fn entitled_partners(hub: &Hub) -> Result<Vec<SubscriptionId>, Error> {
     among(&hub.agreements, &hub.registry, &hub.store, &hub.keys, clock::today()).await
 }

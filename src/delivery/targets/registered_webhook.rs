@@ -34,7 +34,8 @@ pub struct RegisteredWebhook {
 }
 
 impl RegisteredWebhook {
-    /// Returns the client for the currently registered URL, if there is one.
+    /// Returns the webhook client for the URL that the partner has registered, or `None` if it has registered none. The client
+    /// is cached until the URL or its secrets change.
     async fn webhook(&self) -> Result<Option<Arc<Webhook>>, Fault> {
         let endpoint = repository::active_endpoint(&self.hub.store, &self.partner).await.map_err(|error| error.fault())?;
         let Some(ActiveEndpoint { url, secret, next_secret }) = endpoint else { return Ok(None) };

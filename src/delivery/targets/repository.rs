@@ -31,14 +31,15 @@ pub(crate) async fn files_to_upload(store: &Store, names: BTreeSet<&String>) -> 
     read_pending(store, sql, &[Arg::rows(names)]).await
 }
 
-/// Returns the oldest files that a partner has requested again, or none if the partner is paused.
+/// Returns up to 16 of the oldest delivery files that a partner has requested again, or none if the partner is paused.
 pub(crate) async fn files_to_reupload(store: &Store, partner: &str) -> Result<Vec<PendingFile>, Error> {
     let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries > 0 \
                AND NOT EXISTS (SELECT 1 FROM control WHERE kind = 'partner' AND name = $1 AND paused = 1) ORDER BY day, seq LIMIT 16";
     read_pending(store, sql, &[partner.into()]).await
 }
 
-/// Returns a partner's files without a confirmed upload that were created before `before` or on another day.
+/// Returns a partner's delivery files without a confirmed upload that were created before `before` (Unix milliseconds) or on a
+/// day other than today.
 pub(crate) async fn stale_files(store: &Store, partner: &str, before: i64) -> Result<Vec<PendingFile>, Error> {
     let sql = "SELECT name, body, at, tries FROM partner_file WHERE partner = $1 AND state = 'MADE' AND tries = 0 \
                AND (at < $2 OR day <> $3)";
@@ -99,20 +100,22 @@ pub(crate) async fn file_exists(store: &Store, name: &str, partner: &str) -> Res
     Ok(!store.read(sql, &[name.into(), partner.into()]).await?.is_empty())
 }
 
-/// Records a successful upload. The period for resend requests starts at the first one.
+/// Marks a delivery file as uploaded and counts the upload. The first upload starts the period in which the partner can request
+/// the file again.
 pub(crate) async fn mark_uploaded(store: &Store, name: &str) -> Result<(), Error> {
     let sql = "UPDATE partner_file SET state = 'PUT', tries = tries + 1, \
                at = CASE WHEN tries = 0 THEN CAST($2 AS BIGINT) ELSE at END WHERE name = $1 AND state = 'MADE'";
     store.write(sql, &[name.into(), clock::millis().into()]).await.map(drop)
 }
 
-/// Records the partner's acknowledgement and erases the file's bytes. A voided file stays voided.
+/// Marks a delivery file as acknowledged by the partner and erases its stored bytes. A voided (abandoned) file is left
+/// unchanged.
 pub(crate) async fn mark_acknowledged(store: &Store, name: &str) -> Result<(), Error> {
     let sql = "UPDATE partner_file SET state = 'ACKED', body = '' WHERE name = $1 AND state <> 'VOID'";
     store.write(sql, &[name.into()]).await.map(drop)
 }
 
-/// Records that the partner rejected an uploaded file.
+/// Marks an uploaded delivery file as rejected by the partner.
 pub(crate) async fn mark_rejected(store: &Store, name: &str) -> Result<(), Error> {
     let sql = "UPDATE partner_file SET state = 'REFUSED' WHERE name = $1 AND state = 'PUT'";
     store.write(sql, &[name.into()]).await.map(drop)
@@ -124,15 +127,17 @@ pub(crate) async fn abandon_reupload(store: &Store, name: &str) -> Result<(), Er
     store.write(sql, &[name.into()]).await.map(drop)
 }
 
-/// Schedules a file for another upload. Returns false if it has had `max_uploads` or its bytes have expired.
+/// Schedules an uploaded delivery file for another upload. Returns `false` if it was never uploaded, has had `max_uploads`
+/// uploads, or its stored bytes were erased.
 pub(crate) async fn schedule_reupload(store: &Store, name: &str, max_uploads: i64) -> Result<bool, Error> {
     let sql = "UPDATE partner_file SET state = 'MADE' WHERE name = $1 AND state IN ('PUT', 'MADE', 'REFUSED') \
                AND tries > 0 AND tries < $2 AND body <> ''";
     Ok(store.write(sql, &[name.into(), max_uploads.into()]).await? == 1)
 }
 
-/// Voids a file without a confirmed upload, releases its deliveries, and stores `proofs` in place of its bytes. Returns
-/// false if the file is in another state.
+/// Voids (abandons) a delivery file without a confirmed upload, so that its deliveries can go into a new file. Replaces its
+/// bytes with `proofs`, the audit log entries to write if it arrived after all. Returns `false` if the file is in another
+/// state.
 pub(crate) async fn void_file(tx: &mut Tx, name: &str, proofs: String) -> Result<bool, Error> {
     let sql =
         "UPDATE partner_file SET state = 'VOID', body = $2, deliveries = 0 WHERE name = $1 AND state = 'MADE' AND tries = 0";
@@ -144,13 +149,15 @@ pub(crate) async fn void_file(tx: &mut Tx, name: &str, proofs: String) -> Result
     Ok(true)
 }
 
-/// Returns the proofs that [`void_file`] stored, unless they have been cleared.
+/// Returns the audit log entries, as JSON, that [`void_file`] stored for a voided delivery file. Returns `None` if the file is
+/// not voided or the entries have been cleared.
 pub(crate) async fn void_proofs(store: &Store, name: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT body FROM partner_file WHERE name = $1 AND state = 'VOID' AND body <> ''";
     Ok(store.read(sql, &[name.into()]).await?.pop().map(|row| row.text(0)))
 }
 
-/// Clears the proofs of a voided file. Returns false if another task already has.
+/// Erases the pending audit log entries stored with a voided delivery file, so that they are written only once. Returns `false`
+/// if another task has already erased them.
 pub(crate) async fn clear_void_proofs(tx: &mut Tx, name: &str) -> Result<bool, Error> {
     Ok(tx.execute("UPDATE partner_file SET body = '' WHERE name = $1 AND body <> ''", &[name.into()]).await? != 0)
 }
@@ -163,7 +170,8 @@ pub(crate) struct ActiveEndpoint {
     pub next_secret: String,
 }
 
-/// Returns the active endpoint that the partner registered last.
+/// Returns the URL and encrypted signing secrets of the active webhook that the partner registered last, or `None` if it has no
+/// active webhook.
 pub(crate) async fn active_endpoint(store: &Store, partner: &str) -> Result<Option<ActiveEndpoint>, Error> {
     let sql =
         "SELECT url, secret, next_secret FROM partner_endpoint WHERE partner = $1 AND state = 'active' ORDER BY at DESC LIMIT 1";
@@ -171,9 +179,9 @@ pub(crate) async fn active_endpoint(store: &Store, partner: &str) -> Result<Opti
     Ok(rows.first().map(|row| ActiveEndpoint { url: row.text(0), secret: row.text(1), next_secret: row.text(2) }))
 }
 
-/// Deletes about `batch` of the oldest file items before `before`, and returns their number. An item ties a delivery to its
-/// file, so it stays as long as that file waits to be uploaded.
-/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+/// Deletes about `batch` of the oldest rows that tie a delivery to its file, among those created before `before` (Unix
+/// milliseconds), and returns their number. A row stays while its file waits to be uploaded. The SQL gives a time range, for
+/// which PostgreSQL uses the index. With one unknown bound it would scan the table.
 pub async fn delete_oldest_file_items(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
     let sql = format!(
         "DELETE FROM partner_file_item WHERE NOT EXISTS (SELECT 1 FROM partner_file f WHERE f.name = partner_file_item.name \
@@ -184,8 +192,8 @@ pub async fn delete_oldest_file_items(store: &Store, before: i64, batch: u64) ->
     store.write(&sql, &[before.into()]).await
 }
 
-/// Deletes about `batch` of the oldest acknowledged files before `before`, and returns their number. Each partner's last
-/// acknowledged file stays, because it shows that the partner has ever fetched anything.
+/// Deletes about `batch` of the oldest acknowledged delivery files from before `before` (Unix milliseconds), and returns their
+/// number. Each partner's last acknowledged file stays, because it shows that the partner has ever fetched anything.
 pub async fn delete_oldest_acknowledged_files(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
     let sql = format!(
         "DELETE FROM partner_file WHERE state = 'ACKED' AND name NOT IN (SELECT MAX(name) FROM partner_file WHERE state = \
@@ -196,11 +204,11 @@ pub async fn delete_oldest_acknowledged_files(store: &Store, before: i64, batch:
     store.write(&sql, &[before.into()]).await
 }
 
-/// Clears the bodies of files from before `before`.
+/// Erases the stored bytes of uploaded delivery files from before `before` (Unix milliseconds).
 ///
-/// A voided file keeps its body, which holds only ledger entries, because its partner may mention it at any time. An unanswered
-/// file keeps it until `unanswered_before`, because its `.ERR` may be in an unavailable folder. That does not apply to a partner
-/// that never answers, or all its files would stay.
+/// A voided file keeps its body, which holds only audit log entries, because its partner may respond to it at any time. An
+/// unanswered file keeps its bytes unless it is also from before `unanswered_before`, because its `.ERR` may be in an
+/// unavailable folder. That does not apply to a partner that never answers, or all its files would stay.
 pub async fn clear_file_bodies(store: &Store, before: i64, unanswered_before: i64) -> Result<(), Error> {
     let sql = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state NOT IN ('MADE', 'VOID') \
                AND (state <> 'PUT' OR at < $2 \
@@ -218,11 +226,12 @@ pub struct OpenFiles {
     pub rejected: i64,
 }
 
-/// Counts the files made from `since` to `until` that were rejected, or not acknowledged although made before `due_before`. Missing
-/// acknowledgements count only if the partner has ever sent one. `MADE` with tries means that a requested resend has not happened.
+/// Counts, by partner, the delivery files from `since` to `until` (Unix milliseconds) that need attention: rejected files, and
+/// files from before `due_before` that await an acknowledgement or a requested repeat upload. A missing acknowledgement counts
+/// only if the partner has ever acknowledged a file.
 ///
-/// The rows of a partner that never acknowledges stay forever. Both time bounds exclude them, and `MAX` replaces `EXISTS`, for which
-/// PostgreSQL would read them all.
+/// The rows of a partner that never acknowledges stay forever. The two time bounds exclude them, and `MAX` replaces `EXISTS`,
+/// for which PostgreSQL would read them all.
 pub async fn open_files_by_partner(store: &Store, since: i64, until: i64, due_before: i64) -> Result<Vec<OpenFiles>, Error> {
     let sql = "SELECT partner, COUNT(*), MIN(name), COUNT(CASE WHEN state = 'REFUSED' THEN 1 END) FROM partner_file f \
                WHERE at BETWEEN $1 AND $2 AND (state = 'REFUSED' OR at < $3 AND (state = 'MADE' AND tries > 0 OR state = 'PUT' \
@@ -250,20 +259,21 @@ fn registered_endpoint(row: &Row) -> RegisteredEndpoint {
     RegisteredEndpoint { id: row.text(0), url: row.text(1), state: row.text(2), secret: row.text(3), next_secret: row.text(4) }
 }
 
-/// Lists a partner's registered endpoints, oldest first.
+/// Lists the webhook endpoints that a partner has registered and not removed, oldest first.
 pub async fn list_endpoints(store: &Store, partner: &str) -> Result<Vec<RegisteredEndpoint>, Error> {
     let sql = "SELECT id, url, state, secret, next_secret FROM partner_endpoint WHERE partner = $1 AND state <> 'removed' ORDER BY at, id";
     Ok(store.read(sql, &[partner.into()]).await?.iter().map(registered_endpoint).collect())
 }
 
-/// Loads one registered endpoint of a partner.
+/// Loads the partner's registered webhook endpoint `id`, or `None` if it is unknown or was removed.
 pub async fn find_endpoint(store: &Store, partner: &str, id: &str) -> Result<Option<RegisteredEndpoint>, Error> {
     let sql =
         "SELECT id, url, state, secret, next_secret FROM partner_endpoint WHERE partner = $1 AND id = $2 AND state <> 'removed'";
     Ok(store.read(sql, &[partner.into(), id.into()]).await?.first().map(registered_endpoint))
 }
 
-/// Makes an endpoint the partner's only one, under a lock that lasts until the commit. Returns false if it was already active.
+/// Registers the webhook endpoint `id` and removes the partner's other endpoints, under a lock that lasts until the commit.
+/// Returns `false` if that endpoint was already active, and leaves it unchanged.
 pub async fn replace_endpoint(tx: &mut Tx, partner: &str, id: &str, url: &str, encrypted_secret: &str) -> Result<bool, Error> {
     tx.lock_named(&format!("endpoints of {partner}")).await?;
     let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id <> $2";
@@ -275,7 +285,8 @@ pub async fn replace_endpoint(tx: &mut Tx, partner: &str, id: &str, url: &str, e
     Ok(tx.execute(sql, &args).await? > 0)
 }
 
-/// Stores an endpoint's encrypted signing secrets, and returns the updated endpoint.
+/// Stores a webhook endpoint's encrypted signing secrets, and returns the updated endpoint, or `None` if the partner has no
+/// such endpoint. `next_secret` is empty except during a key rotation.
 pub async fn set_endpoint_secrets(
     tx: &mut Tx,
     partner: &str,
@@ -288,7 +299,7 @@ pub async fn set_endpoint_secrets(
     Ok(tx.read(sql, &[partner.into(), id.into(), secret.into(), next_secret.into()]).await?.first().map(registered_endpoint))
 }
 
-/// Removes an endpoint. Returns false if it was already removed.
+/// Marks a partner's registered webhook endpoint as removed. Returns `false` if it is unknown or was already removed.
 pub async fn remove_endpoint(tx: &mut Tx, partner: &str, id: &str) -> Result<bool, Error> {
     let sql = "UPDATE partner_endpoint SET state = 'removed' WHERE partner = $1 AND id = $2 AND state <> 'removed'";
     Ok(tx.execute(sql, &[partner.into(), id.into()]).await? > 0)
@@ -303,7 +314,8 @@ pub struct FileTotals {
     pub is_acknowledged: bool,
 }
 
-/// Sums the files that are not void, by partner and state.
+/// Returns the number of deliveries and the time of the oldest delivery file for each partner and file state, excluding voided
+/// (abandoned) files.
 ///
 /// # Errors
 /// The database failed.

@@ -60,8 +60,9 @@ const DIVISION_FIELDS: [(&str, &str, usize); 7] = [
     ("division", "/code", 12),
 ];
 
-/// Derives the division of a record that did not come through an adapter, defaulting to the province. A home division in
-/// another province is skipped, because no receiver would get the record.
+/// Returns the administrative division code of a record that did not come through an adapter, taken from its fields and
+/// defaulting to the province. A person's home division in another province is skipped, because no receiver would get the
+/// record.
 pub fn division(dataset: &str, record: &Value) -> String {
     let named = ["division_code", "division", "office_division"].iter().find_map(|field| record[*field].as_str());
     let of_dataset = || {
@@ -71,14 +72,15 @@ pub fn division(dataset: &str, record: &Value) -> String {
     named.map(str::to_owned).or_else(of_dataset).unwrap_or_else(|| PROVINCE.to_owned())
 }
 
-/// Returns the schema for validating batch rows: version [`VERSION`] if they are published, or the latest if they are only
-/// stored.
+/// Returns the schema for validating the rows of a batch that a partner uploads: version [`VERSION`] if the rows are published
+/// to the pipeline, or the latest if they are only stored. Returns `None` if there is no such schema.
 pub fn schema<'a>(registry: &'a SchemaRegistry, dataset: &Dataset, is_published: bool) -> Option<&'a DatasetSchema> {
     if is_published { registry.version(dataset, VERSION) } else { registry.latest(dataset) }
 }
 
-/// Returns the reason why the router would reject a schema-valid record: its key is missing or too long, or it is too large.
-/// This is checked early, because the partner is not notified of errors after the batch is published.
+/// Returns why the router would reject a schema-valid record from a partner's uploaded batch, or `None` if it would not: its
+/// field `key` is missing or too long, or it is too large. This is checked early, because the partner is not notified of errors
+/// after the batch is published.
 pub fn check_routable(record: &Value, key: &str) -> Option<Fault> {
     let (name, max_bytes) = (&record[key], Limits::default().bytes - ATTRIBUTE_BYTES);
     if name.is_null() || *name == "" {
@@ -102,7 +104,8 @@ pub fn row_error_json(index: usize, fault: &Fault) -> Value {
     })
 }
 
-/// Publishes accepted batches in a loop until cancelled.
+/// Until cancelled, publishes the rows of batches (files of records) that partners uploaded and the hub accepted, as events on
+/// the bus. Returns at once if no partner file has a `[sends]` entry.
 pub fn run(hub: Arc<Hub>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(publish_until_cancelled(hub, cancel))
 }
@@ -128,8 +131,9 @@ async fn publish_until_cancelled(hub: Arc<Hub>, cancel: CancellationToken) {
     }
 }
 
-/// Publishes the oldest accepted batch that can be decrypted, and returns whether there was one. If a skipped batch is
-/// published later, its rows count as stale versions.
+/// Publishes the oldest accepted partner upload that can be decrypted, and returns whether it processed one. `allowed` is a
+/// JSON array of the `[partner, dataset]` pairs to consider. If an undecryptable upload is skipped and published later, its
+/// rows count as stale versions.
 async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bool, Error> {
     let (mut after, mut result) = ((0_i64, String::new()), Ok(false));
     while let Some(batch) = repository::next_accepted_batch(&hub.store, allowed, after.0, &after.1).await? {
@@ -180,7 +184,9 @@ async fn reject(hub: &Hub, batch: &AcceptedBatch, faults: Vec<Value>) -> Result<
     Ok(())
 }
 
-/// Logs a warning if rows without a division will bypass city or county receivers. Nothing else would reveal this.
+/// Logs a warning if some events from a partner's uploaded batch name only the province as their division, while a city or
+/// county receiver has an agreement on the dataset. That receiver does not get those events, and nothing else would reveal
+/// this.
 fn warn_missing_division(hub: &Hub, partner: &str, dataset: &str, events: &[Event]) {
     let rows = events.iter().filter(|event| event.division == PROVINCE).count();
     let is_regional = |item: &Agreement| {
@@ -192,7 +198,8 @@ fn warn_missing_division(hub: &Hub, partner: &str, dataset: &str, events: &[Even
     }
 }
 
-/// Converts a batch's records into events, with the partner's slug as the source system.
+/// Converts the records of a partner's uploaded batch into upsert events, with the partner's slug as the source system. `key`
+/// names the field that identifies each record, and `day` is the day under which reconciliation counts them.
 fn events(hub: &Hub, batch: &AcceptedBatch, records: Vec<Value>, key: &str, day: &str) -> Vec<Event> {
     let (id, partner, dataset, at) = (&batch.id, &batch.partner, &batch.dataset, batch.announced_at);
     let maker = EventMaker::from_keys(System::from(partner.as_str()), &hub.keys);

@@ -16,8 +16,9 @@ use model::agreements::{masking::Form, partner::Transport};
 use record::Fields;
 use runtime::{Hub, agreement_audit};
 
-/// Returns the schema `<dataset>/v<major>` for the partner that has this token. Returns `None` if there is no such
-/// partner, or if it has never had an agreement on the dataset.
+/// Returns the JSON Schema `name` (`<dataset>/v<major>`) of the events that one partner receives, identified by the `token` in
+/// its schema URLs. Returns `None` if the partner or schema is unknown, or if the partner has never had an agreement on the
+/// dataset.
 ///
 /// The schema covers earlier agreements too, because events created under them may still be queued or be resent.
 ///
@@ -47,10 +48,11 @@ pub async fn partner_schema(hub: &Hub, token: &str, name: &str) -> Result<Option
     Ok(Some(data_schema(&schema.title, &record, &definitions)))
 }
 
-/// Returns the public schema `<dataset>/v<major>`, which is normally the dataset's own.
+/// Returns the public JSON Schema `name` (`<dataset>/v<major>`), which is normally the dataset's own schema, or `None` if the
+/// name is unknown.
 ///
-/// On an upgraded hub this URL is also the `dataschema` of existing partners' events. It then serves a schema that fits
-/// the events of any agreement and so reveals none, and the dataset's own schema moves to `$defs/dataset`.
+/// On an upgraded hub, this schema's URL is also the `dataschema` of existing partners' events. The result then fits the events
+/// of any agreement and so reveals no agreement, and the dataset's own schema moves to `$defs/dataset`.
 ///
 /// # Errors
 /// The database failed.
@@ -64,7 +66,8 @@ pub async fn shared_schema(hub: &Hub, name: &str) -> Result<Option<Value>, Error
     Ok(Some(data_schema(&schema.title, &json!({ "$ref": "#/$defs/record" }), &definitions)))
 }
 
-/// The schema of an event's `data`. It also accepts `data.record` on its own, which is what a dataset's own schema describes.
+/// Builds the JSON Schema of a delivered event's `data` from the schema of its `record`, with `definitions` as `$defs`. The
+/// result also accepts a bare record, which is what a dataset's own schema describes.
 fn data_schema(title: &str, record: &Value, definitions: &Value) -> Value {
     let quality_note = json!({
         "type": "object",
@@ -83,7 +86,8 @@ fn data_schema(title: &str, record: &Value, definitions: &Value) -> Value {
     })
 }
 
-/// The record of a delete. The router does not validate deletes, so their values are not constrained here either.
+/// Builds the JSON Schema of the record in a delete event, which may contain only the key fields `keys`. The router does not
+/// validate deletes, so their values are not constrained here either.
 fn deletion(keys: &BTreeSet<&str>) -> Value {
     let properties: Value = keys.iter().map(|key| (*key, true)).collect();
     json!({
@@ -94,7 +98,8 @@ fn deletion(keys: &BTreeSet<&str>) -> Value {
     })
 }
 
-/// The schema of `person.merged` and `person.split`, which belong to no dataset. `None` for any other name.
+/// Returns the JSON Schema of the `person.merged` and `person.split` events, which belong to no dataset, if `name` is that
+/// schema's name. Returns `None` for any other name.
 fn person_key_schema(name: &str) -> Option<Value> {
     if name != notify::SCHEMA {
         return None;

@@ -59,7 +59,8 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
     readiness(store, bus, hub.index.is_preparing())
 }
 
-/// Builds the status code and body of `/readyz` from the check results, and records the dependency metrics.
+/// Builds the status code and body of `/readyz` from the database and bus check results, and updates their health metrics. The
+/// status is 503 if either check failed, or if `is_preparing` says that the person index is still loading.
 fn readiness(store: Result<(), String>, bus: Result<(), String>, is_preparing: bool) -> (StatusCode, String) {
     let (mut status, mut text) = (StatusCode::OK, String::new());
     for (name, result) in [("store", store), ("bus", bus)] {

@@ -17,7 +17,8 @@ pub(crate) struct NewestFirst<'a> {
     pub limit: i64,
 }
 
-/// Records request nonces, and returns how many of them were new.
+/// Stores the nonces of a partner's signed requests until `expires_at`, to detect replayed requests. Returns how many of the
+/// nonces were new.
 pub(crate) async fn insert_nonces(store: &Store, partner: &str, nonces: &BTreeSet<&str>, expires_at: i64) -> Result<u64, Error> {
     let rows = Value::Array(nonces.iter().map(|nonce| json!([nonce])).collect()).to_string();
     let sql = "INSERT INTO api_nonce (partner, nonce, expires_at) SELECT $2, value ->> 0, CAST($3 AS BIGINT) FROM {rows} WHERE true \
@@ -67,14 +68,16 @@ impl NewResponse<'_> {
     }
 }
 
-/// Replaces an idempotency key with its hash, unless the hash is already in use.
+/// Replaces a partner's stored idempotency key `plain` with its hash `hashed`, unless the partner already has a row under that
+/// hash.
 pub(crate) async fn hash_idempotency_key(tx: &mut Tx, partner: &str, plain: &str, hashed: &str) -> Result<(), Error> {
     let sql = "UPDATE api_answer SET idempotency_key = $2 WHERE partner = $1 AND idempotency_key = $3 \
                AND NOT EXISTS (SELECT 1 FROM api_answer WHERE partner = $1 AND idempotency_key = $2)";
     tx.execute(sql, &[partner.into(), hashed.into(), plain.into()]).await.map(drop)
 }
 
-/// Claims an idempotency key if it is free, or if an earlier attempt of the same request was abandoned. Returns whether it did.
+/// Claims an idempotency key for a request, if the key is unused or an earlier attempt of the same request was abandoned.
+/// Returns `false` if the key has a stored response, is still being processed, or belongs to a different request.
 pub(crate) async fn claim_idempotency_key(tx: &mut Tx, claim: &KeyClaim<'_>) -> Result<bool, Error> {
     let sql = "INSERT INTO api_answer (partner, idempotency_key, request, state, status, body, at) VALUES ($1, $2, $3, 'open', 0, '', $4) \
                ON CONFLICT (partner, idempotency_key) DO UPDATE SET at = excluded.at \
@@ -90,7 +93,7 @@ pub(crate) async fn claim_idempotency_key(tx: &mut Tx, claim: &KeyClaim<'_>) -> 
     Ok(tx.execute(sql, &args).await? == 1)
 }
 
-/// Loads the state of an idempotency key.
+/// Loads the request hash and any stored response for a partner's idempotency key, or `None` if the key is unused.
 pub(crate) async fn find_idempotency_key(tx: &mut Tx, partner: &str, key: &str) -> Result<Option<IdempotencyRecord>, Error> {
     let sql = "SELECT request, state, status, body FROM api_answer WHERE partner = $1 AND idempotency_key = $2";
     Ok(tx.read(sql, &[partner.into(), key.into()]).await?.first().map(|row| IdempotencyRecord {
@@ -104,17 +107,19 @@ pub(crate) async fn find_idempotency_key(tx: &mut Tx, partner: &str, key: &str) 
 const STORE_RESPONSE: &str = "UPDATE api_answer SET state = 'done', status = $3, body = $4 \
                     WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
 
-/// Stores the response of a claimed key. The first stored response wins.
+/// Stores the HTTP response for a claimed idempotency key, so that retries get the same response. Does nothing if a response is
+/// already stored.
 pub(crate) async fn store_response(store: &Store, response: NewResponse<'_>) -> Result<(), Error> {
     store.write(STORE_RESPONSE, &response.into_args()).await.map(drop)
 }
 
-/// Like [`store_response`], but in a transaction. Returns false if another response was stored first.
+/// Stores the HTTP response for a claimed idempotency key, inside a transaction. Returns `false` if another response was stored
+/// first, or the key is no longer claimed.
 pub(crate) async fn store_response_in(tx: &mut Tx, response: NewResponse<'_>) -> Result<bool, Error> {
     Ok(tx.execute(STORE_RESPONSE, &response.into_args()).await? > 0)
 }
 
-/// Frees a claimed key that has no response, so that a retry runs again.
+/// Deletes a partner's claim on an idempotency key that has no stored response, so that a retry executes the request again.
 pub(crate) async fn release_idempotency_key(store: &Store, partner: &str, key: &str) -> Result<(), Error> {
     let sql = "DELETE FROM api_answer WHERE partner = $1 AND idempotency_key = $2 AND state = 'open'";
     store.write(sql, &[partner.into(), key.into()]).await.map(drop)
@@ -126,7 +131,7 @@ pub async fn count_stored_responses(store: &Store, partner: &str) -> Result<i64,
     Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
-/// A partner's batch, without its file.
+/// A batch (a file of records that a partner uploads), without the file's content.
 pub(crate) struct Batch {
     pub id: String,
     pub dataset: String,
@@ -151,7 +156,7 @@ impl Batch {
         }
     }
 
-    /// Returns whether the batch still waits for its file.
+    /// Returns whether the partner has announced this batch with a manifest but not yet uploaded its file.
     pub fn awaits_file(&self) -> bool {
         self.state == "announced"
     }
@@ -179,7 +184,8 @@ pub(crate) struct AcceptedBatch {
 
 const BATCHES: &str = "SELECT id, dataset, manifest, state, faults, at FROM partner_batch";
 
-/// Registers a batch by its manifest. An existing batch with this ID is left unchanged.
+/// Stores a batch (a file of records) that a partner has announced with a `manifest` and will upload. An existing batch with
+/// this ID is left unchanged.
 pub(crate) async fn insert_batch(
     store: &Store,
     id: &str,
@@ -193,13 +199,14 @@ pub(crate) async fn insert_batch(
     store.write(sql, &[id.into(), partner.into(), dataset.into(), manifest.into(), now.into()]).await.map(drop)
 }
 
-/// Loads one batch of a partner.
+/// Loads the manifest and state of a partner's upload batch `id`, without its file. Returns `None` if the partner has no such
+/// batch.
 pub(crate) async fn find_batch(store: &Store, partner: &str, id: &str) -> Result<Option<Batch>, Error> {
     let sql = format!("{BATCHES} WHERE partner = $1 AND id = $2");
     Ok(store.read(&sql, &[partner.into(), id.into()]).await?.first().map(Batch::from_row))
 }
 
-/// Lists a page of a partner's batches.
+/// Lists one page of the batches that a partner has announced or uploaded, newest first and without their files.
 pub(crate) async fn list_batches(store: &Store, partner: &str, page: &NewestFirst<'_>) -> Result<Vec<Batch>, Error> {
     let sql =
         format!("{BATCHES} WHERE partner = $1 AND at <= $2 AND (at < $2 OR id > $3) AND at >= $4 ORDER BY at DESC, id LIMIT $5");
@@ -207,7 +214,8 @@ pub(crate) async fn list_batches(store: &Store, partner: &str, page: &NewestFirs
     Ok(store.read(&sql, &args).await?.iter().map(Batch::from_row).collect())
 }
 
-/// Stores the result of an upload, if the batch still waits for its file.
+/// Marks the partner's batch `id` as accepted and stores its encrypted file, or as refused with its row errors. Does nothing
+/// unless the batch still waits for its file.
 pub(crate) async fn store_upload(store: &Store, partner: &str, id: &str, upload: Upload) -> Result<(), Error> {
     let (state, faults, body) = match upload {
         Upload::Accepted { encrypted_body } => ("accepted", "[]".to_owned(), encrypted_body),
@@ -218,7 +226,8 @@ pub(crate) async fn store_upload(store: &Store, partner: &str, id: &str, upload:
     store.write(sql, &[partner.into(), id.into(), state.into(), faults.into(), body.into()]).await.map(drop)
 }
 
-/// Loads the oldest accepted batch after the given time and ID. `allowed` is a JSON array of `[partner, dataset]` pairs.
+/// Loads the oldest accepted and unpublished partner upload after the announcement time `after_at` and ID `after_id`, or `None`
+/// if there is none. `allowed` is a JSON array of the `[partner, dataset]` pairs to consider.
 pub(crate) async fn next_accepted_batch(
     store: &Store,
     allowed: &str,
@@ -236,13 +245,15 @@ pub(crate) async fn next_accepted_batch(
     }))
 }
 
-/// Marks an accepted batch as published and drops its file. Returns false if it was no longer in the accepted state.
+/// Marks a partner's accepted upload batch as published and erases its stored file. Returns `false` if it was no longer in the
+/// accepted state.
 pub(crate) async fn mark_batch_published(tx: &mut Tx, id: &str) -> Result<bool, Error> {
     let sql = "UPDATE partner_batch SET state = 'handed over', body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
     Ok(tx.execute(sql, &[id.into()]).await? == 1)
 }
 
-/// Rejects an accepted batch with a JSON array of row errors, and drops its file.
+/// Marks a partner's accepted upload batch as refused, stores `faults` (a JSON array of row errors), and erases its stored
+/// file.
 pub(crate) async fn reject_accepted_batch(store: &Store, id: &str, faults: &Value) -> Result<(), Error> {
     let sql = "UPDATE partner_batch SET state = 'refused', faults = $2, body = '' WHERE id = $1 AND COALESCE(state = 'accepted', FALSE)";
     store.write(sql, &[id.into(), faults.into()]).await.map(drop)
@@ -276,7 +287,8 @@ pub(crate) struct RetiredKey {
     pub public: String,
 }
 
-/// Loads all keys of a partner, including expired and retired ones.
+/// Loads all public keys that a partner has registered for signing requests, including expired and retired keys, ordered by
+/// serial number.
 pub async fn load_keys(store: &Store, partner: &str) -> Result<Vec<Key>, Error> {
     let sql = "SELECT serial, public_key, added_at, valid_to FROM partner_key WHERE partner = $1 ORDER BY serial";
     let key = |row: &Row| Key {
@@ -290,7 +302,8 @@ pub async fn load_keys(store: &Store, partner: &str) -> Result<Vec<Key>, Error> 
     Ok(store.read(sql, &[partner.into()]).await?.iter().map(key).collect())
 }
 
-/// Loads the validity of all keys of a partner, by serial number.
+/// Loads the serial number, public key, expiry and retirement state of every signing key of a partner, ordered by serial
+/// number.
 pub(crate) async fn load_key_validity(tx: &mut Tx, partner: &str) -> Result<Vec<KeyValidity>, Error> {
     let sql = "SELECT serial, public_key, valid_to FROM partner_key WHERE partner = $1 ORDER BY serial";
     let key = |row: &Row| KeyValidity {
@@ -302,31 +315,32 @@ pub(crate) async fn load_key_validity(tx: &mut Tx, partner: &str) -> Result<Vec<
     Ok(tx.read(sql, &[partner.into()]).await?.iter().map(key).collect())
 }
 
-/// Returns whether a key is still valid at the time `at`.
+/// Returns whether the partner's signing key `serial` exists and is neither retired nor expired at `at` (Unix milliseconds).
 pub(crate) async fn is_key_valid_at(tx: &mut Tx, partner: &str, serial: i64, at: i64) -> Result<bool, Error> {
     let sql = "SELECT serial FROM partner_key WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3)";
     Ok(!tx.read(sql, &[partner.into(), serial.into(), at.into()]).await?.is_empty())
 }
 
-/// Counts the keys of a partner that are valid at the time `now`.
+/// Counts a partner's signing keys that are neither retired nor expired at `now` (Unix milliseconds).
 pub async fn count_valid_keys(store: &Store, partner: &str, now: i64) -> Result<i64, Error> {
     let sql = "SELECT COUNT(*) FROM partner_key WHERE partner = $1 AND (valid_to = 0 OR valid_to > $2)";
     Ok(store.read(sql, &[partner.into(), now.into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Removes a key's expiry, unless it has changed since it was read. Returns whether it did.
+/// Makes a partner's signing key non-expiring. Returns `false` and changes nothing if the stored expiry no longer equals
+/// `key.valid_to`.
 pub(crate) async fn remove_key_expiry(tx: &mut Tx, key: &Key) -> Result<bool, Error> {
     let sql = "UPDATE partner_key SET valid_to = 0 WHERE partner = $1 AND serial = $2 AND valid_to = $3";
     Ok(tx.execute(sql, &[key.partner.as_str().into(), key.serial.into(), key.valid_to.into()]).await? == 1)
 }
 
-/// Sets an expiry on all keys of a partner that have none.
+/// Makes all of a partner's non-expiring signing keys expire at `valid_to` (Unix milliseconds).
 pub(crate) async fn set_key_expiry(tx: &mut Tx, partner: &str, valid_to: i64) -> Result<(), Error> {
     let sql = "UPDATE partner_key SET valid_to = $2 WHERE partner = $1 AND valid_to = 0";
     tx.execute(sql, &[partner.into(), valid_to.into()]).await.map(drop)
 }
 
-/// Adds a key without an expiry.
+/// Stores a partner's public signing key as non-expiring, ignoring `key.valid_to`. `added_by` names who registered it.
 pub(crate) async fn insert_key(tx: &mut Tx, key: &Key, added_by: &str) -> Result<(), Error> {
     let sql =
         "INSERT INTO partner_key (partner, serial, public_key, added_at, valid_to, added_by) VALUES ($1, $2, $3, $4, 0, $5)";
@@ -338,15 +352,16 @@ fn retired_key(row: &Row) -> RetiredKey {
     RetiredKey { holder: row.text(0), serial: row.int(1), public: row.text(2) }
 }
 
-/// Retires a key if it is valid, and returns it. The end time is stored negated, so that setting a clock back cannot make the
-/// key valid again.
+/// Retires the partner's signing key `serial` at `now` (Unix milliseconds) and returns it, or an empty list if it was not
+/// valid. The end time is stored negated, so that setting a clock back cannot make the key valid again.
 pub(crate) async fn retire_key(tx: &mut Tx, partner: &str, serial: i64, now: i64) -> Result<Vec<RetiredKey>, Error> {
     let sql = "UPDATE partner_key SET valid_to = 0 - $3 WHERE partner = $1 AND serial = $2 AND (valid_to = 0 OR valid_to > $3) \
                RETURNING partner, serial, public_key";
     Ok(tx.read(sql, &[partner.into(), serial.into(), now.into()]).await?.iter().map(retired_key).collect())
 }
 
-/// Retires the valid keys of an institution under any partner, and returns them.
+/// Retires the valid signing keys that a hospital or pharmacy has under any partner, at `now` (Unix milliseconds), and returns
+/// them.
 pub(crate) async fn retire_institution_keys(tx: &mut Tx, institution: &str, now: i64) -> Result<Vec<RetiredKey>, Error> {
     let sql = "UPDATE partner_key SET valid_to = 0 - $2 \
                WHERE substr(partner, length(partner) - length($1) + 1) = $1 AND (valid_to = 0 OR valid_to > $2) \
@@ -374,7 +389,8 @@ const RECEIPTS: &str = "SELECT receipt.delivery_id, receipt.at, receipt.receipt,
 const RECEIPT_PAGE: &str = "WHERE receipt.subscription = $1 AND (receipt.at, receipt.delivery_id) > ($2, $3) AND receipt.at < $4 \
                     ORDER BY receipt.at, receipt.delivery_id LIMIT $5";
 
-/// Lists a partner's receipts after the given time and delivery ID and before `to`, oldest first.
+/// Lists up to `limit` receipts of deliveries to a partner from before the time `to`, oldest first. The page starts after the
+/// receipt with the time `after_at` and the delivery ID `after_id`. Times are Unix milliseconds.
 pub(crate) async fn list_receipts(
     store: &Store,
     partner: &str,
@@ -387,13 +403,13 @@ pub(crate) async fn list_receipts(
     Ok(store.read(&format!("{RECEIPTS} {RECEIPT_PAGE}"), &args).await?.iter().map(Receipt::from_row).collect())
 }
 
-/// Loads the receipt of one delivery to a partner.
+/// Loads the receipt of the delivery `id` to a partner, or `None` if there is no such receipt.
 pub(crate) async fn find_receipt(store: &Store, partner: &str, id: &str) -> Result<Option<Receipt>, Error> {
     let sql = format!("{RECEIPTS} WHERE receipt.subscription = $1 AND receipt.delivery_id = $2");
     Ok(store.read(&sql, &[partner.into(), id.into()]).await?.last().map(Receipt::from_row))
 }
 
-/// Counts the keys that are valid at `now`, by partner.
+/// Counts each partner's signing keys that are valid at `now` (Unix milliseconds). Partners without a valid key are absent.
 ///
 /// # Errors
 /// The database failed.
@@ -403,8 +419,8 @@ pub async fn valid_key_counts(store: &Store, now: i64) -> Result<BTreeMap<String
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Deletes about `batch` of the oldest API nonces that expired before `before`, and returns their number.
-/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+/// Deletes about `batch` of the oldest API nonces that expired before `before`, and returns their number. The SQL gives a time
+/// range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
 pub async fn delete_oldest_nonces(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
     let sql = format!(
         "DELETE FROM api_nonce WHERE expires_at BETWEEN 0 AND COALESCE((SELECT expires_at FROM api_nonce WHERE expires_at < \
@@ -413,7 +429,8 @@ pub async fn delete_oldest_nonces(store: &Store, before: i64, batch: u64) -> Res
     store.write(&sql, &[before.into()]).await
 }
 
-/// Like [`delete_oldest_nonces`], for the stored responses of idempotent API calls.
+/// Deletes about `batch` of the oldest idempotency keys claimed before `before`, with their stored responses, and returns their
+/// number.
 pub async fn delete_oldest_responses(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
     let sql = format!(
         "DELETE FROM api_answer WHERE at BETWEEN 0 AND COALESCE((SELECT at FROM api_answer WHERE at < $1 ORDER BY at LIMIT 1 \

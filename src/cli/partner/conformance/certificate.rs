@@ -17,15 +17,16 @@ pub const NO_CERTIFICATE: Code = Code::new(6820);
 pub(super) const SUITE: &str = "civilhub-conformance/2";
 const PREVIOUS_SUITE: &str = "civilhub-conformance/1";
 
-/// Adds the signer and signature. The signature covers the JSON text, with fields sorted by name and without the signature
-/// field.
+/// Signs a conformance certificate: returns `body` with the fields `signed_by` and `signature` added. The signature covers the
+/// JSON text, with fields sorted by name and without the signature field.
 pub(super) fn sign(key: &SigningKey, mut body: Value) -> Value {
     body["signed_by"] = format!("ed25519:{}", STANDARD.encode(key.verifying_key().as_bytes())).into();
     body["signature"] = STANDARD.encode(key.sign(body.to_string().as_bytes()).to_bytes()).into();
     body
 }
 
-/// Verifies that the file is an unexpired certificate for this partner and key, signed by `signer`.
+/// Verifies that `file` is an unexpired conformance certificate for `partner` and its `public_key`. `signer` is the public key
+/// of the sandbox that must have signed it.
 ///
 /// # Errors
 /// The first check that fails.

@@ -16,7 +16,8 @@ use runtime::HubDefinitions;
 /// Maximum size of the input file, in bytes.
 const MAX_INPUT_BYTES: u64 = 8 << 20;
 
-/// Reads a JSON or NDJSON file. A malformed line yields an error for that line only.
+/// Reads the records in a JSON or NDJSON file, or in standard input for `-`. A malformed NDJSON line yields an error for that
+/// line only. Fails if the input is unreadable, too large or has no record.
 pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
     let fault = |message: String| Fault::new(NOT_EXPLAINED, message).in_file(path.display().to_string());
     let mut bytes = Vec::new();
@@ -53,7 +54,8 @@ pub(super) fn records(path: &Path) -> Result<Vec<Result<Value, Fault>>, Fault> {
     Ok(records)
 }
 
-/// Parses the value as a CloudEvent, or wraps a plain record in one.
+/// Parses `value` as a CloudEvent, or wraps a plain record in a new CloudEvent. A plain record's dataset comes from `dataset`,
+/// else from the value's own `dataset` field, else it is guessed. Fails if the dataset is unknown.
 pub(super) fn event(
     definitions: &HubDefinitions,
     partner: &Partner,
@@ -97,8 +99,9 @@ fn as_event(dataschema: String, dataset: &str, record: Value) -> Event {
     }
 }
 
-/// Guesses a record's dataset. Prefers a schema that the record satisfies, starting with the partner's datasets. Otherwise
-/// picks the schema that has the most of its fields, if that is more than half.
+/// Guesses a record's dataset. Prefers a schema that the record satisfies, starting with the datasets in the partner's
+/// agreements. Otherwise picks the schema that has the most of the record's fields, or returns `None` if none has more than
+/// half.
 fn guess_dataset(definitions: &HubDefinitions, partner: &Partner, record: &Value) -> Option<String> {
     let schemas: Vec<_> = definitions.registry.iter().collect();
     let agreed = |name: &str| partner.agreements.iter().any(|agreement| agreement.dataset == name);

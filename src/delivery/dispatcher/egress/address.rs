@@ -88,8 +88,8 @@ fn ranges(texts: &[&str]) -> Vec<Network> {
     texts.iter().filter_map(|text| text.parse().ok()).collect()
 }
 
-/// Returns the address to connect to, or `None` if it is not allowed. An IPv4-mapped IPv6 address is checked and returned as
-/// IPv4.
+/// Returns the address to connect to, or `None` if it is outside the partner's networks `allow` or in a forbidden range.
+/// Loopback needs its own entry in `allow`. An IPv4-mapped IPv6 address is checked and returned as IPv4.
 pub fn permit(address: IpAddr, allow: &[Network]) -> Option<IpAddr> {
     let address = address.to_canonical();
     let within = |ranges: &[Network]| ranges.iter().any(|range| range.contains(address));

@@ -59,7 +59,8 @@ pub struct Limits {
 }
 
 impl Limits {
-    /// Derives the limits from a total timeout, allowing half of it for connecting.
+    /// Derives the HTTP client's limits from the `total` request timeout: half of it for connecting, and all of it for each
+    /// read. The response body is limited to 64 KiB.
     pub fn within(total: Duration) -> Self {
         Self { connect: (total / 2).max(Duration::from_millis(1)), read: total, total, max_body: 64 * 1024 }
     }
@@ -98,7 +99,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Converts this into an error with a code and hint. It contains no host name or content.
+    /// Converts this transport failure into a `Fault` with an error code and a hint for the operator. The result contains no
+    /// host name or message content.
     pub fn fault(self) -> Fault {
         let (code, hint) = match self {
             Self::AddressRefused => {
@@ -174,17 +176,19 @@ impl Client {
         Ok(Self { http, url, limits })
     }
 
-    /// Sends one POST request, without retries.
+    /// Sends one POST request to the partner's URL, without retries. Any HTTP status gives `Ok`. Only transport failures and
+    /// timeouts are errors.
     pub async fn post(&self, headers: HeaderMap, body: Bytes) -> Result<PartnerResponse, Error> {
         self.exchange(self.http.post(self.url.clone()).headers(headers).body(body)).await
     }
 
-    /// Sends one GET request, without retries.
+    /// Sends one GET request to the partner's URL, without retries. Any HTTP status gives `Ok`. Only transport failures and
+    /// timeouts are errors.
     pub async fn get(&self, headers: HeaderMap) -> Result<PartnerResponse, Error> {
         self.exchange(self.http.get(self.url.clone()).headers(headers)).await
     }
 
-    /// Sends an empty `HEAD /` request to check connectivity.
+    /// Sends an empty `HEAD /` request to the partner's host to check connectivity. Any HTTP status gives `Ok`.
     pub async fn check_connectivity(&self) -> Result<PartnerResponse, Error> {
         self.exchange(self.http.head(self.url.join("/").map_err(|_| Error::NoConnection)?)).await
     }

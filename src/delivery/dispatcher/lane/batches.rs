@@ -32,7 +32,8 @@ impl Progress<'_> {
         batch.iter().map(|index| self.deliveries[*index].clone()).collect()
     }
 
-    /// Records an outcome. The later deliveries with the key of a rejected delivery must not overtake it.
+    /// Sets the outcome of the delivery at `index`. If it was rejected, later unsent deliveries with the same partition key are
+    /// rejected too, so that they do not overtake it.
     fn settle(&mut self, index: usize, outcome: Outcome) {
         if matches!(outcome, Outcome::Refused(_)) {
             let key = &self.deliveries[index].event.partitionkey;
@@ -47,15 +48,16 @@ impl Progress<'_> {
 }
 
 impl Lane {
-    /// Makes the lane retry requests with unchanged members. The target must send each call as one request.
-    /// `role` distinguishes the lanes of one partner.
+    /// Makes the lane store which deliveries each webhook request contains, so that a retry sends exactly the same request. The
+    /// target must send each call as one request. `role` distinguishes the lanes of one partner in the database.
     #[must_use]
     pub fn with_batches(self, store: Store, role: &str) -> Self {
         let lane = format!("{role}.{}", self.subscription);
         Self { outbox: Some(Outbox { store, lane }), ..self }
     }
 
-    /// How many more deliveries are needed to complete the stored batches that these belong to.
+    /// Returns how many more deliveries must be fetched from the queue to complete the stored webhook batches that the
+    /// deliveries `ids` belong to. Returns 0 if the lane does not send batches.
     ///
     /// # Errors
     /// The database failed.
@@ -66,7 +68,8 @@ impl Lane {
         }
     }
 
-    /// Removes deliveries from their stored batches, in the transaction that records their final outcome.
+    /// Removes the deliveries `ids` from their stored webhook batches, in the transaction that writes their final outcome. Does
+    /// nothing if the lane does not send batches.
     ///
     /// # Errors
     /// The database failed.
@@ -89,7 +92,9 @@ impl Lane {
         progress.outcomes.into_iter().filter_map(|outcome| outcome.or_else(|| rest.clone())).collect()
     }
 
-    /// Sends one batch after the other. Returns the failure that stopped it, which applies to all unsent deliveries.
+    /// Sends the deliveries in `progress` as successive webhook batches, storing each new batch in the outbox first. Returns
+    /// `None` once every delivery has an outcome, or else the `Unavailable` outcome that stopped the sending and applies to all
+    /// unsent deliveries.
     async fn send_batches(&self, outbox: &Outbox, progress: &mut Progress<'_>) -> Result<Option<Outcome>, Error> {
         if let State::Open { remaining } = self.state()
             && !remaining.is_zero()
@@ -118,7 +123,8 @@ impl Lane {
         Ok(None)
     }
 
-    /// The batch to send next, and whether it is new. Stored batches go first, unless they keep failing.
+    /// Returns the webhook batch to send next, as indexes of deliveries, and whether it is new and so not yet stored in the
+    /// outbox. Stored batches go first, unless they keep failing. Returns `None` if nothing is left to send.
     fn next_batch(&self, progress: &mut Progress<'_>) -> Option<(Vec<usize>, bool)> {
         let rank = |batch: &[usize]| {
             let first = *batch.first()?;
@@ -136,7 +142,8 @@ impl Lane {
         best.map(|(_, at)| (progress.stored.swap_remove(at), false))
     }
 
-    /// The first unsent deliveries that fit into one request and need not wait for a stored batch. A probe has one delivery.
+    /// Forms a new webhook batch and returns its indexes: the first unsent deliveries that fit into one request and need not
+    /// wait behind a stored batch. Unless the circuit breaker is closed, it has at most one delivery, as a probe.
     fn new_batch(&self, progress: &Progress<'_>) -> Vec<usize> {
         let burst = self.rate.as_ref().map_or(usize::MAX, Rate::burst);
         let limit = if self.state() == State::Closed { self.target.batch_size().min(burst) } else { 1 };

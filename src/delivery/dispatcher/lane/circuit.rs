@@ -76,7 +76,8 @@ impl Circuit {
         self.retry_after.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a `Retry-After` deadline.
+    /// Holds back requests on all lanes to this partner until `until`, the end of its `Retry-After` period. An existing later
+    /// deadline is kept.
     pub fn set_retry_after(&self, until: Instant) {
         let mut retry_after = self.lock_retry_after();
         *retry_after = retry_after.max(Some(until));
@@ -95,8 +96,8 @@ impl Circuit {
         }
     }
 
-    /// Decides whether a request may be sent now. Only one caller gets the probe. If it never reports back, another gets one
-    /// after the maximum backoff.
+    /// Decides whether a request may be sent to the partner now. When the backoff has elapsed, only one caller may send a probe
+    /// request. If that caller never reports its result, another may probe after the maximum backoff.
     pub fn admit(&self, now: Instant) -> Admission {
         let (mut inner, retry_after) = (self.inner(), self.lock_retry_after().filter(|until| now < *until));
         let Some(until) = inner.until.max(retry_after) else { return Admission::Pass };
@@ -112,7 +113,9 @@ impl Circuit {
         *self.inner() = Inner::default();
     }
 
-    /// Opens the circuit and returns the backoff. `jitter`, from 0 to 1, keeps many lanes from retrying at once.
+    /// Opens the circuit after a failed request, and returns the delay until the next probe. The delay doubles with each
+    /// consecutive failure, and is at least the partner's `retry_after`. `jitter`, from 0 to 1, keeps many lanes from retrying
+    /// at once.
     pub fn failed(&self, now: Instant, retry_after: Option<Duration>, jitter: f64) -> Duration {
         let mut inner = self.inner();
         let doubled = self.backoff.first.saturating_mul(1 << inner.failures.min(16)).min(self.backoff.max);

@@ -94,8 +94,8 @@ impl Lane {
         }
     }
 
-    /// Creates a second lane to the same partner that does not queue behind this one. It may use half of this lane's rate,
-    /// and both honour the partner's `Retry-After`.
+    /// Creates a second delivery channel to the same partner that sends through `target` and does not queue behind this lane.
+    /// It may use half of this lane's rate limit, and the two lanes share the partner's `Retry-After` deadline.
     #[must_use]
     pub fn second_lane(&self, target: Box<dyn Target>) -> Self {
         let (rate, circuit) = (self.rate.as_ref().map(Rate::half), self.circuit.for_second_lane());
@@ -112,18 +112,20 @@ impl Lane {
         self.circuit.state(Instant::now())
     }
 
-    /// Returns how many deliveries to fetch for one batch. It adds room for deliveries with suspect keys, which return to the
-    /// front of the queue when requeued. A batch filled with them would otherwise block the lane forever.
+    /// Returns how many deliveries to fetch for one batch. It adds room for deliveries with suspect keys (partition keys on
+    /// which the partner recently failed), which return to the front of the queue when requeued. A batch filled with them would
+    /// otherwise block the lane forever.
     pub fn batch_size(&self) -> usize {
         let rated = self.rate.as_ref().map_or(usize::MAX, |rate| rate.burst().saturating_mul(RATED_SECONDS));
         let usual = self.target.batch_size().min(rated);
         usual.saturating_add(self.suspect_count.load(Ordering::Relaxed).min(usual.saturating_mul(SUSPECT_ROOM)))
     }
 
-    /// Delivers a batch, preserving order per key, and returns one outcome per delivery. Every `Unavailable` includes a retry
-    /// delay.
+    /// Delivers a batch to the partner, preserving order per partition key, and returns one outcome per delivery. Every
+    /// `Unavailable` includes a retry delay.
     ///
-    /// Suspect keys are sent last, so that a delivery on which the partner always fails does not block the others.
+    /// Keys on which the partner recently failed are sent last, so that a delivery on which it always fails does not block the
+    /// others.
     pub async fn deliver(&self, batch: &[Delivery]) -> Vec<Outcome> {
         if let Some(outbox) = &self.outbox {
             return Box::pin(self.in_batches(outbox, batch)).await;
@@ -171,8 +173,9 @@ impl Lane {
         outcomes
     }
 
-    /// Returns how many deliveries to send next: one if the circuit is not closed or the next key is suspect, otherwise as
-    /// many as the target and rate limit allow.
+    /// Returns how many deliveries from the start of `rest` to send in the next call: as many as the target and rate limit
+    /// allow, stopping before any partition key on which the partner recently failed. Returns 1 if the first key is such a key,
+    /// or the circuit breaker is not closed.
     fn chunk_size(&self, rest: &[Delivery]) -> usize {
         if self.state() != State::Closed {
             return 1;
@@ -201,15 +204,16 @@ impl Lane {
         }
     }
 
-    /// Takes tokens for `count` deliveries, but at most a burst: a stored batch may date from before the rate was lowered.
+    /// Waits until the rate limit allows `count` deliveries, and returns `false` if that takes longer than `rate_wait`. It
+    /// takes at most one burst of tokens, because a stored batch may date from before the rate was lowered.
     async fn wait_for_rate(&self, count: usize) -> bool {
         let Some(rate) = &self.rate else { return true };
         let Some(count) = u32::try_from(count.min(rate.burst())).ok().and_then(NonZeroU32::new) else { return true };
         tokio::time::timeout(self.settings.rate_wait, rate.take(count)).await.unwrap_or(false)
     }
 
-    /// Calls the target and updates the circuit breaker and suspect keys. `was_healthy` says whether the partner accepted the
-    /// previous request.
+    /// Sends `chunk` to the partner and returns one outcome per delivery, updating the circuit breaker and the failure counts
+    /// per partition key. A timeout gives `Unavailable`. `was_healthy` says whether the partner accepted the previous request.
     async fn attempt(&self, chunk: &[Delivery], was_healthy: bool) -> Vec<Outcome> {
         let mut outcomes = match tokio::time::timeout(self.settings.call_timeout, self.target.deliver(chunk)).await {
             Ok(outcomes) => outcomes,
@@ -248,8 +252,8 @@ impl Lane {
     }
 }
 
-/// Sets the outcomes for the rest of a batch after its first `Unavailable`. Deliveries whose key is blocked are rejected
-/// instead.
+/// Appends `outcome`, the first `Unavailable` of a batch, for each delivery in `batch` that has no outcome yet. A delivery is
+/// rejected instead if its partition key is in `held`, the keys with an earlier rejected delivery.
 fn fill_remaining(outcomes: &mut Vec<Outcome>, batch: &[Delivery], held: &HashSet<&PartitionKey>, outcome: &Outcome) {
     for delivery in &batch[outcomes.len()..] {
         let behind = held.contains(&delivery.event.partitionkey);

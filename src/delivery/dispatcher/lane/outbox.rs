@@ -24,7 +24,8 @@ pub(super) struct Stored {
 }
 
 impl Outbox {
-    /// Finds the batches of these delivery ids. If an id occurs twice, its first occurrence is the member.
+    /// Finds the stored webhook batches that the deliveries `ids` belong to. Returns the complete batches as indexes into
+    /// `ids`, and how many members the other batches lack. If an id occurs twice, its first index is used.
     pub(super) async fn look_up(&self, ids: &[&str]) -> Result<Stored, Error> {
         let indexes: FxHashMap<&str, usize> = ids.iter().enumerate().rev().map(|(index, id)| (*id, index)).collect();
         let members = deliveries::batch_members(&self.store, &self.lane, ids).await?;
@@ -38,7 +39,8 @@ impl Outbox {
         Ok(stored)
     }
 
-    /// Stores batches in one transaction. A delivery leaves the batch that it belonged to before.
+    /// Stores the members of these webhook batches in one transaction, so that a retry can repeat the same request. A delivery
+    /// is removed from any batch that it belonged to before.
     pub(super) async fn save(&self, batches: &[&[Delivery]]) -> Result<(), Error> {
         let batches: Vec<_> = batches.iter().map(|batch| NewBatch { id: batch_id(batch), deliveries: batch }).collect();
         deliveries::save_batches(&self.store, &self.lane, &batches).await

@@ -36,7 +36,8 @@ pub(super) struct KeyFailures {
 }
 
 impl Lane {
-    /// Returns whether the partner failed on this key's next delivery, possibly because of its content.
+    /// Returns whether the partner failed on the pending delivery for this partition key, possibly because of that delivery's
+    /// content.
     pub fn is_suspect(&self, key: &PartitionKey) -> bool {
         self.lock_suspects().contains_key(key)
     }
@@ -45,8 +46,9 @@ impl Lane {
         self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Updates the failure counts of the keys in a request. Returns an error once the delivery or batch is identified as the
-    /// cause and should be dead-lettered. `was_healthy` says whether the previous request succeeded.
+    /// Updates the failure counts of the partition keys in the request `chunk`. Returns the error with which to dead-letter the
+    /// request's deliveries once they have failed too often while the partner accepted others, and otherwise `None`.
+    /// `was_healthy` says whether the previous request succeeded.
     pub(super) fn track_failures(&self, chunk: &[Delivery], outcomes: &[Outcome], was_healthy: bool) -> Option<Fault> {
         let mut suspects = self.lock_suspects();
         for (delivery, _) in chunk.iter().zip(outcomes).filter(|(_, outcome)| !matches!(outcome, Outcome::Unavailable { .. })) {

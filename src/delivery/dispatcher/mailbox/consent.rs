@@ -12,7 +12,8 @@ use model::{agreements::Agreements, clock};
 const QUERY: &str = "asset-query.event";
 
 impl MailboxEntry {
-    /// Returns the query number if this entry is a verification query.
+    /// Returns the query number if this entry is an asset verification query, which asks a bank or other provider about a
+    /// person's assets. Returns `None` for other entries.
     pub fn query_no(&self) -> Option<String> {
         // Avoid parsing the JSON of ordinary records, which are the majority.
         if !self.body.contains(QUERY) {
@@ -22,15 +23,15 @@ impl MailboxEntry {
         event["subject"].as_str().filter(|_| event["type"] == QUERY).map(str::to_owned)
     }
 
-    /// Returns whether this is a query from a division that none of the partner's agreements covers today. The event cannot
-    /// show this, because banks see only the province.
+    /// Returns whether this entry is an asset verification query from an administrative division that none of the partner's
+    /// agreements covers today. The event cannot show this, because banks see only the province.
     pub fn is_outside_agreements(&self, agreements: &Agreements, partner: &str) -> bool {
         self.division.as_deref().is_some_and(|division| agreements.excludes_queries(partner, division, clock::today()))
     }
 }
 
-/// Sets the division of each query entry, and flags those whose authorisation is revoked or expired, or whose request is
-/// closed.
+/// For each mailbox entry that is an asset verification query, sets the requesting `division`. Also sets `unauthorised` if the
+/// household's authorisation is revoked or expired, or the verification request is closed.
 pub(super) async fn annotate_queries(store: &Store, entries: &mut [MailboxEntry]) -> Result<(), Error> {
     let numbers: Vec<Option<String>> = entries.iter().map(MailboxEntry::query_no).collect();
     if numbers.iter().all(Option::is_none) {

@@ -67,14 +67,14 @@ pub enum Acknowledged {
 }
 
 impl Mailboxes {
-    /// Creates access to the mailbox tables (migration 0004). Bodies are stored encrypted, because they identify citizens at
-    /// least partly.
+    /// Creates a handle to the mailbox tables of all partners. Message bodies are stored encrypted with `keys`, because they
+    /// identify citizens at least partly.
     pub fn new(store: Store, keys: Keys) -> Self {
         Self { store, keys }
     }
 
-    /// Appends a batch and returns each delivery's cursor. Appends nothing and returns `None` if the unacknowledged
-    /// deliveries would exceed `capacity`.
+    /// Appends a batch to the partner's mailbox and returns each delivery's cursor. A delivery that is already there keeps its
+    /// cursor. Appends nothing and returns `None` if the unacknowledged deliveries would exceed `capacity`.
     pub async fn append(&self, partner: &str, batch: &[Delivery], capacity: u32) -> Result<Option<Vec<i64>>, Error> {
         // Serialise and encrypt before the transaction blocks other writers.
         let bodies: Vec<Vec<u8>> = batch.iter().map(|delivery| delivery.event.to_bytes()).collect();
@@ -102,11 +102,12 @@ impl Mailboxes {
         Ok(Some(batch.iter().map(|delivery| cursors.get(delivery.id.as_str()).copied().unwrap_or_default()).collect()))
     }
 
-    /// Acknowledges everything up to the cursor and deletes the bodies. A pack of bodies is deleted with its last delivery.
-    /// This is idempotent, and an older cursor changes nothing.
+    /// Acknowledges the partner's mailbox entries up to `cursor` and deletes their bodies. Bodies that were encrypted together
+    /// are deleted with the last of their deliveries. This is idempotent: an older cursor changes nothing, and a cursor that
+    /// was never issued gives `Beyond`.
     ///
-    /// It commits in steps, so that acknowledging a million deliveries does not hit the statement timeout. An interrupted
-    /// call keeps its progress.
+    /// It commits in steps, so that acknowledging a million deliveries does not hit the statement timeout. An interrupted call
+    /// keeps its progress.
     pub async fn acknowledge(&self, partner: &str, cursor: i64) -> Result<Acknowledged, Error> {
         loop {
             let mut tx = self.store.begin().await?;
@@ -139,8 +140,8 @@ pub(super) fn receipt(cursor: i64) -> String {
     format!("cursor {cursor}")
 }
 
-/// Deletes acknowledged entries older than `before` (Unix milliseconds), when no duplicate can arrive any more. Returns the
-/// number deleted. Call it again until that is zero.
+/// Deletes up to `STEP` acknowledged mailbox entries stored before `before` (Unix milliseconds), which must be so old that no
+/// duplicate delivery can still arrive. Returns the number deleted. Call it again until that is zero.
 ///
 /// # Errors
 /// The database failed.
@@ -156,7 +157,8 @@ pub struct Mailbox {
 }
 
 impl Mailbox {
-    /// Creates the target. At `capacity` unacknowledged deliveries, it pauses and further ones wait on the bus.
+    /// Creates the delivery target that writes to a partner's mailbox. At `capacity` unacknowledged deliveries, it pauses and
+    /// further deliveries wait on the bus.
     pub fn new(mailboxes: Mailboxes, partner: impl Into<String>, capacity: u32) -> Self {
         Self { mailboxes, partner: partner.into(), capacity }
     }
@@ -176,8 +178,8 @@ impl Target for Mailbox {
         }
     }
 
-    /// Match the router's batch size, so that the lane keeps up. A batch that does not fit is refused as a whole, so it is
-    /// limited to a small part of a large mailbox, and never exceeds the capacity.
+    /// Returns up to the router's batch size, so that delivery keeps up. A batch that does not fit into the mailbox is rejected
+    /// as a whole, so the size is limited to a small part of a large mailbox, and never exceeds the capacity.
     fn batch_size(&self) -> usize {
         let capacity = (self.capacity as usize).max(1);
         (capacity / 32).clamp(256, 2_048).min(capacity)

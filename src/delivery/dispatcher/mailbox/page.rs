@@ -24,7 +24,8 @@ pub struct Page {
 }
 
 impl Mailboxes {
-    /// Returns the deliveries after a cursor, oldest first, limited to `limit` entries and a few megabytes.
+    /// Returns the unacknowledged entries of the partner's mailbox after the cursor `after`, oldest first, limited to `limit`
+    /// entries and a few megabytes.
     pub async fn read(&self, partner: &str, after: i64, limit: u32) -> Result<Page, Error> {
         // Read the sizes first, so that only the bodies to be returned are loaded.
         let sizes = repository::headers_after(&self.store, partner, after, i64::from(limit) + 1).await?;
@@ -46,7 +47,8 @@ impl Mailboxes {
         Ok(Page { entries, more: sizes.len() > taken, beyond })
     }
 
-    /// Loads the entries with these headers, omitting any that were acknowledged in the meantime.
+    /// Loads and decrypts the mailbox entries with these headers, omitting any that were acknowledged in the meantime. A
+    /// damaged body is replaced by the copy kept for resends, or is returned empty if that copy is missing too.
     async fn load_entries(&self, partner: &str, headers: &[EntryHeader]) -> Result<Vec<MailboxEntry>, Error> {
         let ids: Vec<&str> = headers.iter().map(EntryHeader::delivery_id).collect();
         let mut bodies = DeliveryTable::Mailbox.read(&self.store, &self.keys, &ids).await?;

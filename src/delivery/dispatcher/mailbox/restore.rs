@@ -6,7 +6,8 @@ use db::{Error, Store};
 /// The number of mailbox deliveries moved per statement.
 const STEP: i64 = 10_000;
 
-/// Records a restore and advances the cursors of waiting mailbox deliveries. Returns their number. Safe to repeat.
+/// Notes in the database that it was restored from a backup, and shifts the cursors of unacknowledged mailbox entries beyond
+/// any that were issued after the backup. Returns the number of entries shifted. Safe to repeat.
 ///
 /// # Errors
 /// The database failed. Nothing was changed.

@@ -184,7 +184,8 @@ fn authorize(api: &Api, partner: &str, headers: &HeaderMap, certificate: Option<
     Ok(())
 }
 
-/// Parses `after` and `limit`. Other parameters are rejected, so that typos are noticed.
+/// Parses a URL query string into the `after` cursor (default 0) and the page size `limit`, which is capped at `MAX_PAGE_SIZE`.
+/// Other parameters are rejected, so that typos are noticed.
 fn page(query: &str) -> Result<(i64, u32), Problem> {
     let (mut after, mut limit) = (0, DEFAULT_PAGE_SIZE);
     for (name, value) in url::form_urlencoded::parse(query.as_bytes()) {

@@ -42,7 +42,8 @@ impl BatchMember {
     }
 }
 
-/// Returns the batch memberships of these deliveries, grouped by batch and in the order of each request body.
+/// Returns a row for each of these deliveries that belongs to a stored webhook batch of `lane`, grouped by batch and in the
+/// order of each request body.
 pub(crate) async fn batch_members(store: &Store, lane: &str, delivery_ids: &[&str]) -> Result<Vec<BatchMember>, Error> {
     let sql = "SELECT batch_id, members, delivery_id FROM webhook_batch \
                WHERE lane = $2 AND delivery_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY batch_id, ordinal";
@@ -55,7 +56,8 @@ pub(crate) struct NewBatch<'a> {
     pub deliveries: &'a [Delivery],
 }
 
-/// Stores webhook batches in one statement. A delivery leaves the batch that it belonged to before.
+/// Stores the members of these webhook batches in one SQL statement. A delivery is removed from any batch of `lane` that it
+/// belonged to before.
 pub(crate) async fn save_batches(store: &Store, lane: &str, batches: &[NewBatch<'_>]) -> Result<(), Error> {
     let rows = Arg::rows(batches.iter().flat_map(|NewBatch { id, deliveries }| {
         deliveries.iter().enumerate().map(move |(ordinal, delivery)| (&delivery.id, id, ordinal, deliveries.len()))
@@ -79,7 +81,8 @@ pub(crate) struct KnownDeliveries {
     pub blocked_keys: FxHashSet<String>,
 }
 
-/// Looks up the receipts and the blocked keys of a batch in one query.
+/// Finds, in one query, which of these deliveries already have a receipt, and which of their partition keys have dead letters
+/// for `subscription`.
 pub(crate) async fn known_deliveries<'a>(
     store: &Store,
     subscription: &str,
@@ -105,7 +108,8 @@ pub(crate) struct LakeAttempt {
     pub txn_version: i64,
 }
 
-/// Returns which of these deliveries were assigned to a lake batch.
+/// Returns an attempt for each of these deliveries that was assigned to a data lake write, with whether that write was
+/// committed.
 pub(crate) async fn lake_attempts(store: &Store, delivery_ids: &[&str]) -> Result<Vec<LakeAttempt>, Error> {
     let sql = "SELECT d.delivery_id, b.state, b.app_id, b.txn_version FROM lake_delivery d JOIN lake_batch b ON b.batch_id = d.batch_id \
                WHERE d.delivery_id IN (SELECT value ->> 0 FROM {rows})";
@@ -127,7 +131,8 @@ pub(crate) struct FileAttempt {
     pub file: String,
 }
 
-/// Returns which of these deliveries were assigned to a file.
+/// Returns an attempt for each of these deliveries that was assigned to a file for a partner, with the file's upload and
+/// acknowledgement state.
 pub(crate) async fn file_attempts(store: &Store, delivery_ids: &[&str]) -> Result<Vec<FileAttempt>, Error> {
     let sql = "SELECT i.delivery_id, f.state, f.tries, f.name FROM partner_file_item i JOIN partner_file f ON f.name = i.name \
                WHERE i.delivery_id IN (SELECT value ->> 0 FROM {rows})";
@@ -140,17 +145,19 @@ pub(crate) async fn file_attempts(store: &Store, delivery_ids: &[&str]) -> Resul
     Ok(store.read(sql, &[Arg::rows(delivery_ids)]).await?.iter().map(attempt).collect())
 }
 
-/// Returns the first partner after `after` that has delivery copies.
+/// Returns the first partner slug that sorts after `after` and has copies of delivered messages stored for resends, or `None`
+/// if there is no further partner.
 pub async fn next_partner_with_copies(store: &Store, after: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT partner FROM partner_sent WHERE partner > $1 ORDER BY partner LIMIT 1";
     Ok(store.read(sql, &[after.into()]).await?.pop().map(|row| row.text(0)))
 }
 
-/// Deletes about `batch` of a partner's oldest delivery copies before `before`, and returns their number.
+/// Deletes about `batch` of the oldest message copies kept for a partner's resends, among those stored before `before` (Unix
+/// milliseconds). Returns the number deleted.
 ///
-/// Copies since `requested_before` stay while a copy with the same timestamp has an open resend, because its bytes may be stored in
-/// another row of its batch.
-/// The statement names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+/// Copies stored since `requested_before` stay while a copy with the same timestamp has an open resend, because its bytes may
+/// be stored in another row of its batch. The SQL gives a time range, for which PostgreSQL uses the index. With one unknown
+/// bound it would scan the table.
 pub async fn delete_oldest_copies(
     store: &Store,
     partner: &str,
@@ -168,13 +175,14 @@ pub async fn delete_oldest_copies(
     store.write(&sql, &[before.into(), partner.into(), requested_before.into()]).await
 }
 
-/// Returns the time of a partner's first stored copy in `from..to`, after skipping `skipped` copies.
+/// Returns the storage time of the message copy at offset `skipped`, oldest first, among those kept for a partner's resends in
+/// `from..to`. Times are Unix milliseconds. Returns `None` if there are too few copies.
 pub async fn nth_copy_time(store: &Store, partner: &str, from: i64, to: i64, skipped: i64) -> Result<Option<i64>, Error> {
     let sql = "SELECT at FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1 OFFSET $4";
     Ok(store.read(sql, &[partner.into(), from.into(), to.into(), skipped.into()]).await?.first().map(|row| row.int(0)))
 }
 
-/// Counts a partner's stored copies in `from..to`.
+/// Counts the message copies kept for a partner's resends that were stored in `from..to` (Unix milliseconds).
 pub async fn count_copies_between(store: &Store, partner: &str, from: i64, to: i64) -> Result<i64, Error> {
     let sql = "SELECT COUNT(*) FROM partner_sent WHERE partner = $1 AND at >= $2 AND at < $3";
     Ok(store.read(sql, &[partner.into(), from.into(), to.into()]).await?.first().map_or(0, |row| row.int(0)))

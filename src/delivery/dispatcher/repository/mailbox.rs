@@ -11,7 +11,8 @@ pub(crate) struct Head {
     pub acknowledged: i64,
 }
 
-/// Locks the partner's head row for this transaction, creating it if necessary.
+/// Locks the partner's `mailbox_head` row for this transaction, creating it if necessary, and returns its last issued and last
+/// acknowledged cursors.
 pub(crate) async fn lock_head(tx: &mut Tx, partner: &str) -> Result<Head, Error> {
     // Start after the last restore's offset, because a restored database may lack a mailbox from which the partner has
     // already fetched.
@@ -23,8 +24,9 @@ pub(crate) async fn lock_head(tx: &mut Tx, partner: &str) -> Result<Head, Error>
     Ok(Head { cursor: row.int(0), acknowledged: row.int(1) })
 }
 
-/// Appends entries after the cursor `last`. The head must be locked. `entries` are delivery ids with
-/// their plain bodies, of which only the size is stored. `encrypted` has the stored bodies in the same order.
+/// Appends entries to the partner's mailbox after the cursor `last`. The caller must have locked the `mailbox_head` row.
+/// `entries` are delivery ids with their plain bodies, of which only the size is stored. `encrypted` has the bodies to store,
+/// in the same order.
 pub(crate) async fn append(
     tx: &mut Tx,
     partner: &str,
@@ -43,7 +45,8 @@ pub(crate) async fn set_last_cursor(tx: &mut Tx, partner: &str, cursor: i64) -> 
     tx.execute("UPDATE mailbox_head SET cursor = $2 WHERE partner = $1", &[partner.into(), cursor.into()]).await.map(drop)
 }
 
-/// Erases the bodies after the head's acknowledged cursor up to `cursor`, and marks them as acknowledged.
+/// Erases the bodies of the partner's mailbox entries after `head.acknowledged` and up to `cursor`, and stores `cursor` as the
+/// last acknowledged cursor.
 pub(crate) async fn acknowledge(tx: &mut Tx, partner: &str, head: &Head, cursor: i64) -> Result<(), Error> {
     let sql = "UPDATE mailbox SET body = '', size = 0 WHERE partner = $1 AND cursor > $2 AND cursor <= $3";
     tx.execute(sql, &[partner.into(), head.acknowledged.into(), cursor.into()]).await?;
@@ -63,8 +66,8 @@ pub async fn acknowledged_cursor(store: &Store, partner: &str) -> Result<i64, Er
     Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns a partner's last issued cursor. If a restored database lacks the mailbox, its cursors start at the time of the
-/// restore.
+/// Returns the last cursor issued in a partner's mailbox. Without a mailbox, returns the time of the latest database restore,
+/// at which new cursors start, or 0 if there was no restore.
 pub async fn last_cursor(store: &Store, partner: &str) -> Result<i64, Error> {
     let sql = "SELECT COALESCE((SELECT cursor FROM mailbox_head WHERE partner = $1), (SELECT MAX(at) FROM restored), 0)";
     Ok(store.read(sql, &[partner.into()]).await?.first().map_or(0, |row| row.int(0)))
@@ -89,7 +92,8 @@ pub(crate) async fn cursors(store: &Store, delivery_ids: &[&str]) -> Result<FxHa
     Ok(by_delivery_id(&store.read(CURSORS, &[Arg::rows(delivery_ids)]).await?))
 }
 
-/// Like [`cursors`], inside a transaction.
+/// Returns the cursors of the deliveries in `batch` that are already in a mailbox, by delivery id. Unlike [`cursors`], it reads
+/// inside a transaction.
 pub(crate) async fn cursors_in(tx: &mut Tx, batch: &[Delivery]) -> Result<FxHashMap<String, i64>, Error> {
     Ok(by_delivery_id(&tx.read(CURSORS, &[Arg::rows(batch.iter().map(|delivery| &delivery.id))]).await?))
 }
@@ -116,7 +120,8 @@ impl EntryHeader {
     }
 }
 
-/// Returns up to `limit` unacknowledged entries after a cursor, oldest first.
+/// Returns the cursor, size and delivery id of up to `limit` unacknowledged entries in the partner's mailbox after the cursor
+/// `after`, oldest first.
 pub(crate) async fn headers_after(store: &Store, partner: &str, after: i64, limit: i64) -> Result<Vec<EntryHeader>, Error> {
     // Use a single lower bound: given two, SQLite starts at the first and scans all acknowledged rows.
     let sql = "SELECT cursor, size, delivery_id FROM mailbox WHERE partner = $1 AND size > 0 AND cursor > \
@@ -142,7 +147,8 @@ pub(crate) struct QueryConsent {
     pub is_closed: bool,
 }
 
-/// Returns the consent behind each of these verification queries.
+/// Returns, for each known asset verification query in `query_numbers`, the validity of the household's authorisation, the
+/// requesting division and whether the request is closed.
 pub(crate) async fn query_consents(store: &Store, query_numbers: &[&str]) -> Result<Vec<QueryConsent>, Error> {
     let sql = "SELECT q.query_no, a.revoked_at, a.valid_to, v.division, v.state FROM verification_query q \
                JOIN verification v ON v.request_no = q.request_no JOIN authorisation a ON a.no = v.authorisation \
@@ -157,7 +163,8 @@ pub(crate) async fn query_consents(store: &Store, query_numbers: &[&str]) -> Res
     Ok(store.read(sql, &[Arg::rows(query_numbers)]).await?.iter().map(consent).collect())
 }
 
-/// Returns the time of the oldest unacknowledged entry in each mailbox, or 0 if it has none.
+/// Returns each partner that has a mailbox, with the time (Unix milliseconds) at which its oldest unacknowledged entry was
+/// stored, or 0 if it has no such entry.
 pub async fn oldest_waiting_by_partner(store: &Store) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT h.partner, COALESCE((SELECT m.at FROM mailbox m WHERE m.partner = h.partner AND m.cursor > h.acknowledged \
                AND m.size > 0 ORDER BY m.cursor LIMIT 1), 0) FROM mailbox_head h";
@@ -165,7 +172,8 @@ pub async fn oldest_waiting_by_partner(store: &Store) -> Result<Vec<(String, i64
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Counts the unacknowledged entries of each mailbox whose newest entry was added after `time`.
+/// Returns each partner with its number of unacknowledged mailbox entries, for the mailboxes that have any and whose newest
+/// entry was added after `time` (Unix milliseconds).
 pub async fn waiting_in_recent_mailboxes(store: &Store, time: i64) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT h.partner, h.cursor - h.acknowledged FROM mailbox_head h CROSS JOIN mailbox m \
                WHERE m.partner = h.partner AND m.cursor = h.cursor AND h.cursor > h.acknowledged AND m.at > $1";
@@ -180,7 +188,8 @@ pub struct UnacknowledgedEntry {
     pub at: i64,
 }
 
-/// Lists the unacknowledged entries after the cursor `after` that were stored in `from..to`.
+/// Lists up to `limit` unacknowledged entries of the partner's mailbox after the cursor `after`, oldest first, that were stored
+/// in `from..to` (Unix milliseconds).
 pub async fn list_unacknowledged(
     store: &Store,
     partner: &str,
@@ -229,7 +238,7 @@ pub(crate) struct MailboxCursors {
     pub acknowledged: i64,
 }
 
-/// Locks the head of every mailbox, so that a restore can shift its cursors.
+/// Locks every partner's `mailbox_head` row and returns its cursors, so that they can be shifted after a database restore.
 pub(crate) async fn lock_mailbox_heads(tx: &mut Tx) -> Result<Vec<MailboxCursors>, Error> {
     let rows = tx.read("UPDATE mailbox_head SET cursor = cursor RETURNING partner, cursor, acknowledged", &[]).await?;
     Ok(rows.iter().map(|row| MailboxCursors { partner: row.text(0), last: row.int(1), acknowledged: row.int(2) }).collect())
@@ -241,7 +250,7 @@ pub(crate) async fn shift_mailbox_entries(tx: &mut Tx, partner: &str, offset: i6
     tx.execute(sql, &[partner.into(), offset.into(), after.into(), until.into()]).await.map(drop)
 }
 
-/// Adds `offset` to the cursors of a mailbox's head.
+/// Adds `offset` to the last issued and last acknowledged cursors of a partner's mailbox, and to its count of skipped cursors.
 pub(crate) async fn shift_mailbox_head(tx: &mut Tx, partner: &str, offset: i64) -> Result<(), Error> {
     let sql = "UPDATE mailbox_head SET cursor = cursor + $2, acknowledged = acknowledged + $2, skipped = skipped + $2 WHERE partner = $1";
     tx.execute(sql, &[partner.into(), offset.into()]).await.map(drop)

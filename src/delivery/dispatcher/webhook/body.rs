@@ -18,12 +18,13 @@ pub fn reports_failure(body: &[u8]) -> bool {
     }
 }
 
-/// Whether the body is JSON and has one of the `good` codes at `pointer`.
+/// Returns whether a response body is JSON and has one of the success codes `good` at the JSON pointer `pointer`.
 pub(super) fn has_code(body: &[u8], pointer: &str, good: &[String]) -> bool {
     status::has_code(&parse(body), pointer, good)
 }
 
-/// Parses as much as possible, so that a failure is not overlooked when its message is in GBK or its stack trace exceeds the size limit.
+/// Parses a response body as JSON. If it is malformed, returns the object fields before the error, so that a reported failure
+/// is not overlooked when its message is in GBK or its stack trace exceeds the size limit.
 fn parse(body: &[u8]) -> Value {
     let text = String::from_utf8_lossy(body);
     let text = text.trim_start_matches('\u{feff}');

@@ -76,7 +76,8 @@ pub struct Webhook {
 }
 
 impl Webhook {
-    /// Validates the URL, networks, keys and CA file, and returns all errors. It does not connect.
+    /// Creates the webhook target from a partner's settings, without connecting. Fails with all errors found in the URL,
+    /// allowed networks, signing keys and CA file.
     pub fn new(settings: &Settings) -> Result<Self, Vec<Fault>> {
         let mut faults = Vec::new();
         let mut keep = |fault| faults.push(fault);
@@ -112,7 +113,7 @@ impl Webhook {
         self
     }
 
-    /// Sets how events are serialized from now on.
+    /// Sets the partner-specific URL prefix of `dataschema` with which later events are serialized.
     pub fn set_attributes(&self, attributes: Attributes) {
         *self.attributes.write().unwrap_or_else(PoisonError::into_inner) = attributes;
     }
@@ -121,7 +122,8 @@ impl Webhook {
         self.attributes.read().unwrap_or_else(PoisonError::into_inner).bytes(&delivery.event)
     }
 
-    /// Signs and sends one request, with the trace context of `first`.
+    /// Signs `body` and posts it to the partner with `id` as the `webhook-id` and the trace context of the delivery `first`.
+    /// Returns the outcome that the response implies. A timeout or connection failure gives `Unavailable`.
     async fn send(&self, first: &Delivery, id: &str, media_type: &'static str, body: Vec<u8>) -> Outcome {
         let timestamp = clock::now().unix_timestamp();
         let mut headers = self.signer.headers(id, timestamp, &body);
@@ -146,7 +148,8 @@ impl Webhook {
         self.send(delivery, original_delivery_id(delivery.id.as_str()), MEDIA_TYPE, self.serialize(delivery)).await
     }
 
-    /// Sends each delivery in its own request, with different keys in parallel.
+    /// Sends each delivery in its own request and stores the outcomes in `run`. Deliveries with the same partition key go in
+    /// order, and different keys go concurrently.
     async fn send_individually(&self, batch: &[Delivery], run: &BatchRun) {
         for part in split_at_key_changes(batch) {
             let groups = by_key(part);
@@ -165,7 +168,7 @@ impl Webhook {
         }
     }
 
-    /// Sends the deliveries in one request, so they all have the same outcome.
+    /// Sends all deliveries as a JSON array in one request, and returns that request's outcome once for each delivery.
     async fn send_as_batch(&self, batch: &[Delivery]) -> Vec<Outcome> {
         let Some(first) = batch.first() else { return Vec::new() };
         let events: Vec<Vec<u8>> = batch.iter().map(|delivery| self.serialize(delivery)).collect();
@@ -185,7 +188,8 @@ impl Target for Webhook {
         run.outcomes(batch)
     }
 
-    /// Keep batches small enough for a slow partner to finish within the time budget.
+    /// Returns how many deliveries to pass to one `deliver` call: few enough for a slow partner to finish within the time
+    /// budget.
     fn batch_size(&self) -> usize {
         (self.in_flight * 16).max(self.batch).min(512)
     }
@@ -201,8 +205,9 @@ impl Target for Webhook {
     }
 }
 
-/// Splits a batch into parts that are sent in sequence, with each person merge or split in its own part. Such an event
-/// affects records of any partition key, and a record that it overtook would keep the old person key at the partner.
+/// Splits a batch into parts that are sent in sequence, with each person merge or split event in its own part. Such an event
+/// affects records of any partition key, and a record that it overtook would keep the old person key (pseudonymous person ID)
+/// at the partner.
 fn split_at_key_changes(batch: &[Delivery]) -> Vec<&[Delivery]> {
     batch.chunk_by(|one, next| !is_key_change(one) && !is_key_change(next)).collect()
 }

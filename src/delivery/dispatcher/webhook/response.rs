@@ -28,8 +28,8 @@ pub const FAILURE_IN_BODY: Code = Code::new(6061);
 /// The maximum honoured `Retry-After` delay.
 const MAX_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
-/// Returns the outcome for a complete response, following the table in [`super`]. `reports_failure` says whether its body
-/// reports a failure.
+/// Maps a partner's complete HTTP response to a delivery outcome (delivered, rejected, or unavailable and to be retried),
+/// following the table in [`super`]. `reports_failure` says whether the response body reports a failure.
 pub(super) fn classify_response(status: u16, headers: &HeaderMap, reports_failure: bool, now: OffsetDateTime) -> Outcome {
     let message = |what: &str| format!("{what} (status {status})");
     let unavailable = |code, what: &str, hint: &str| Outcome::Unavailable {
@@ -70,7 +70,7 @@ pub(super) fn classify_response(status: u16, headers: &HeaderMap, reports_failur
     }
 }
 
-/// Returns the `Retry-After` delay, capped at one hour.
+/// Returns the `Retry-After` delay, capped at one hour, or `None` if the header is missing or invalid.
 fn retry_after(headers: &HeaderMap, now: OffsetDateTime) -> Option<Duration> {
     let pause = clock::retry_after(headers.get(RETRY_AFTER)?.to_str().ok()?, now)?;
     Some(pause.min(MAX_RETRY_AFTER))

@@ -62,7 +62,8 @@ impl BatchRun {
         state.done.insert(delivery.id.to_string(), outcome);
     }
 
-    /// Returns one outcome per delivery. Unsent deliveries get the reason why they were not sent.
+    /// Returns one outcome per delivery in `batch`. An unsent delivery is rejected if an earlier delivery with its partition
+    /// key was rejected. Otherwise it gets the `Unavailable` outcome that stopped the batch.
     pub(super) fn outcomes(self, batch: &[Delivery]) -> Vec<Outcome> {
         let state = self.state.into_inner().unwrap_or_else(PoisonError::into_inner);
         let outcome = |delivery: &Delivery| {
@@ -78,7 +79,7 @@ impl BatchRun {
     }
 }
 
-/// Returns the error for a delivery that is blocked by a rejected one with the same key.
+/// Returns the error for a delivery that was not sent because an earlier delivery with the same partition key was rejected.
 pub(crate) fn key_held() -> Fault {
     Fault::new(KEY_HELD, "not sent: an earlier delivery with the same key was rejected")
         .hint("resolve the earlier one, then `civilhub dead replay` sends both in order")

@@ -12,7 +12,8 @@ use crate::{
 };
 
 impl Table {
-    /// Reads `_last_checkpoint`. Returns version 0 if there is none.
+    /// Reads the version and size of the Delta log's latest checkpoint from `_last_checkpoint`. Returns version 0 if that file
+    /// is missing or invalid.
     pub(crate) async fn pointer(&self) -> Result<LastCheckpoint, Error> {
         let Ok(found) = self.limited(self.delta.object_store().get(&entry::path(POINTER))).await? else {
             return Ok(LastCheckpoint::default());

@@ -47,7 +47,8 @@ impl Table {
         Ok(table)
     }
 
-    /// Opens the table that has replaced this one. Never creates one, because an empty directory may be an unmounted share.
+    /// Opens the table again after its Delta log was replaced, as by mounting a share. Fails instead of creating a table if
+    /// there is no log, because an empty directory may be an unmounted share.
     pub(crate) async fn reopen(&self, columns: &Columns, options: &LakeOptions) -> Result<Self, Error> {
         if !self.exists().await? {
             let reason = "its log is missing: mount its share or restore the log. If its folder was removed, a restart creates a \
@@ -61,8 +62,8 @@ impl Table {
         self.limited(self.delta.verify_deltatable_existence()).await?.map_err(|error| self.error(error))
     }
 
-    /// Fails if there are data files but no log. A new log would not list them, so the next sweep would delete the only copy
-    /// of earlier versions and deletes.
+    /// Fails if the table's folder has Parquet files but no Delta log. A new log would not list those files, so the next vacuum
+    /// would delete the only copy of earlier record versions and deletes.
     async fn check_no_files_without_log(&self) -> Result<(), Error> {
         // Check the log last, because another process may have created and written to the table meanwhile.
         if !self.has_files().await? || self.exists().await? {

@@ -19,19 +19,22 @@ struct RetentionProperty {
 }
 
 impl RetentionProperty {
-    /// Returns the value as Spark parses it, e.g. `365 days` or `INTERVAL 1 WEEK 3 DAYS`.
+    /// Returns the retention period as Spark parses the property's text, such as `365 days` or `INTERVAL 1 WEEK 3 DAYS`.
+    /// Returns `None` if the property is unset or unparsable.
     fn intended_duration(&self) -> Option<Duration> {
         let text = self.text.as_ref()?.trim().to_lowercase();
         humantime::parse_duration(text.trim_start_matches("interval").trim_start()).ok().or(self.parsed)
     }
 
-    /// Returns whether the library cannot parse the value or reads it as too short. It knows only one syntax and otherwise
-    /// uses its default.
+    /// Returns whether the property is set but the Delta library cannot parse it, or reads a shorter period than Spark does.
+    /// The library knows only one syntax and otherwise uses its default.
     fn is_misread(&self) -> bool {
         self.text.is_some() && (self.parsed.is_none() || self.parsed < self.intended_duration())
     }
 
-    /// Returns the property's new text, if it needs to change.
+    /// Returns the text to write to this retention property, or `None` to leave it. The period becomes `wanted` if the
+    /// configuration sets a retention (`is_set`) or the property still has the hub's old default `former`. Otherwise a value
+    /// that the Delta library misreads is rewritten in a syntax that it knows.
     fn change(&self, former: Duration, wanted: Duration, is_set: bool) -> Option<String> {
         if is_set || self.text == Some(interval(former)) {
             return (self.parsed != Some(wanted)).then(|| interval(wanted));
@@ -44,8 +47,9 @@ impl RetentionProperty {
 }
 
 impl Table {
-    /// Updates the retention properties. Replaces the old defaults of a few days, which forced readers to start over after a
-    /// holiday. Values set by others are kept unless the configuration sets a retention.
+    /// Sets the table's retention of log entries and replaced files from `options`. Replaces the hub's old defaults of a few
+    /// days, which forced readers to start over after a holiday. Values set by other engines are kept unless the configuration
+    /// sets a retention.
     pub(super) async fn apply_retention(&mut self, options: &LakeOptions) -> Result<(), Error> {
         let mut changes = HashMap::new();
         for ((current, former), wanted) in

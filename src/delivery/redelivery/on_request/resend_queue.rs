@@ -12,7 +12,8 @@ const PREFETCH: usize = 10_000;
 pub(super) struct ResendQueue(Vec<ResendRequest>);
 
 impl ResendQueue {
-    /// Returns the first `limit` resends that are still open.
+    /// Returns the partner's first `limit` resend requests that are still open, in sending order. Reloads the cached order from
+    /// the database when too few remain.
     pub(super) async fn first(&mut self, store: &Store, partner: &str, limit: usize) -> Result<&[ResendRequest], Error> {
         while self.0.len() >= limit {
             let open = repository::still_open(store, &self.0[..limit]).await?;

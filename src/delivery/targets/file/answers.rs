@@ -62,7 +62,8 @@ impl FileTarget {
         }
     }
 
-    /// Processes all responses and uploads again the files that they request. One failure does not stop the others.
+    /// Processes the partner's `.ACK` and `.ERR` response files, then uploads again the delivery files that it reported as
+    /// damaged. A failure on one response does not stop the others, and is returned at the end.
     async fn poll_responses(&self, leftovers: &mut LeftoverResponses, cancel: &CancellationToken) -> Result<(), Fault> {
         let mut failed = None;
         for file in self.files.list().await? {
@@ -86,7 +87,8 @@ impl FileTarget {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Processes one file in `in`, if it is a response to one of the hub's delivery files.
+    /// Applies and then removes `file` in the partner's `in` directory, if it is an `.ACK` or `.ERR` response to one of the
+    /// hub's delivery files. Other files are ignored. An invalid response is logged once and left in place.
     async fn process_response(&self, file: &str, leftovers: &mut LeftoverResponses) -> Result<(), Fault> {
         let Some((name, extension)) =
             BatchFileName::of(DELIVERIES, &self.partner, file).filter(|(_, extension)| extension != "RSP")
@@ -133,7 +135,8 @@ impl FileTarget {
         Ok(())
     }
 
-    /// Verifies and parses an `.ACK` or `.ERR` file.
+    /// Verifies a partner's `.ACK` or `.ERR` response to the delivery file `name`, and returns whether it acknowledges the
+    /// file, reports it as damaged or rejects it.
     fn parse_response(&self, name: &BatchFileName, extension: &str, bytes: &[u8]) -> Result<FileResponse, Fault> {
         // Only the error code is read, never a name, so the charset does not matter.
         let bytes = pack::decode_bom(bytes);
@@ -156,9 +159,9 @@ impl FileTarget {
         repository::mark_rejected(store, stem).await
     }
 
-    /// Schedules a file for another upload. Returns false if it was uploaded too often or its bytes have expired. A refused
-    /// file can be resent too, because the partner has no other way to ask for it. A file that is already scheduled returns
-    /// true, since the same response may be read twice.
+    /// Schedules the delivery file named `stem` for another upload. Returns `false` if it has had `MAX_UPLOADS` or its stored
+    /// bytes have expired. A rejected file can be resent too, because the partner has no other way to ask for it. An already
+    /// scheduled file gives `true`, since the same response may be read twice.
     async fn schedule_reupload(&self, stem: &str) -> Result<bool, Error> {
         repository::schedule_reupload(&self.hub.store, stem, MAX_UPLOADS).await
     }

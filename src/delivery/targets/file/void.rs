@@ -23,7 +23,8 @@ const VOIDED: Code = Code::new(6915);
 type PendingLedgerEntry = (String, String, String, String, Value);
 
 impl FileTarget {
-    /// Voids the files without a confirmed upload that contain a record which may no longer be sent.
+    /// Voids (abandons) the partner's delivery files that have no confirmed upload and contain a record that the agreements no
+    /// longer permit. Checks only files built on another day or before this target was opened.
     pub(super) async fn drop_outdated(&self) -> Result<(), Error> {
         for file in repository::stale_files(&self.hub.store, &self.partner, self.opened).await? {
             let Some(bytes) = self.bytes(&file).await? else { continue };
@@ -49,7 +50,8 @@ impl FileTarget {
         (entry.event_id, entry.system, entry.bookdate, entry.dataset, entry.body)
     }
 
-    /// Voids a file without a confirmed upload. Its deliveries are still on the bus and go into a new file.
+    /// Voids (abandons) a delivery file that has no confirmed upload. Its deliveries are still on the bus and go into a new
+    /// file. `proofs` are stored as the audit log entries to write if the file turns out to have arrived.
     pub(super) async fn void(&self, name: &str, proofs: &[PendingLedgerEntry]) -> Result<(), Error> {
         let proofs = json!(proofs).to_string();
         let mut tx = self.hub.store.begin().await?;
@@ -61,8 +63,8 @@ impl FileTarget {
         Ok(())
     }
 
-    /// Writes a voided file's deliveries to the ledger, exactly once. Called when the partner responds to the file, which
-    /// proves that it arrived.
+    /// If the delivery file `name` was voided (abandoned without a confirmed upload), writes its deliveries to the audit log as
+    /// delivered, exactly once. Called when the partner responds to the file, which proves that it arrived.
     pub(super) async fn prove_if_void(&self, name: &str) -> Result<(), Error> {
         let Some(stored) = repository::void_proofs(&self.hub.store, name).await? else { return Ok(()) };
         let proofs: Vec<PendingLedgerEntry> = serde_json::from_str(&stored).unwrap_or_default();

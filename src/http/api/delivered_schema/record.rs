@@ -22,7 +22,8 @@ pub(super) struct Fields {
 }
 
 impl Fields {
-    /// Adds a field by its dotted name.
+    /// Adds the field at the dotted `path` to the tree, with one `form` (such as plain, masked or hashed) in which an agreement
+    /// delivers it.
     pub(super) fn insert(&mut self, path: &str, form: Form) {
         let field = path.split('.').fold(self, |parent, name| parent.children.entry(name.to_owned()).or_default());
         if !field.forms.contains(&form) {
@@ -30,7 +31,8 @@ impl Fields {
         }
     }
 
-    /// The schema of records that have only these fields. `dataset` is the dataset's schema with its references inlined.
+    /// Builds the JSON Schema of delivered records that have only the fields in this tree, in their delivered forms. `dataset`
+    /// is the dataset's schema with its references inlined.
     pub(super) fn schema(&self, dataset: &Value) -> Value {
         self.structure(&Source { schemas: unconditional([dataset]), is_validated: true })
     }
@@ -75,7 +77,7 @@ impl<'a> Source<'a> {
         self.schemas.iter().find_map(|schema| schema.get(name))
     }
 
-    /// The type of the value, if it has exactly one.
+    /// Returns the value's JSON Schema `type`, or `None` if it declares no type or a list of types.
     fn declared_type(&self) -> Option<&'a str> {
         self.keyword("type")?.as_str()
     }
@@ -84,7 +86,8 @@ impl<'a> Source<'a> {
         self.nested(self.schemas.iter().filter_map(|schema| schema.get("properties")?.get(name)))
     }
 
-    /// Beside `prefixItems`, `items` applies to some elements only.
+    /// Returns the constraints that apply to every element of this array value. A subschema with `prefixItems` is ignored,
+    /// because its `items` applies to some elements only.
     fn items(&self) -> Self {
         self.nested(self.schemas.iter().filter(|one| one.get("prefixItems").is_none()).filter_map(|one| one.get("items")))
     }
@@ -95,7 +98,7 @@ impl<'a> Source<'a> {
         Self { schemas, is_validated }
     }
 
-    /// The schema of the value in one form.
+    /// Builds the JSON Schema of this value as it is delivered in `form`, such as plain, masked or hashed.
     fn in_form(&self, form: Form) -> Value {
         // Every other form turns a scalar into a string, keeps null, and converts the elements of a list one by one.
         let text = if self.declared_type().is_some() { json!("string") } else { json!(["string", "null", "array"]) };
@@ -120,7 +123,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// These schemas, and the members of their `allOf` at any depth.
+/// Returns the JSON Schemas that always apply to a value: `schemas` themselves, and the members of their `allOf` at any depth.
 fn unconditional<'a>(schemas: impl IntoIterator<Item = &'a Value>) -> Vec<&'a Value> {
     let mut all: Vec<&Value> = schemas.into_iter().collect();
     let mut next = 0;
@@ -135,7 +138,8 @@ fn any_of(mut alternatives: Vec<Value>) -> Value {
     if alternatives.len() == 1 { alternatives.remove(0) } else { json!({ "anyOf": alternatives }) }
 }
 
-/// A schema that names the top-level fields of a dataset, and fits its records under any agreement.
+/// Builds a JSON Schema that gives each top-level field of a dataset its Chinese title but no constraints, so that it fits the
+/// records delivered under any agreement.
 pub(super) fn unconstrained(dataset: &DatasetSchema) -> Value {
     let top_level = dataset.fields.iter().filter(|field| field.pointer.matches('/').count() == 1);
     let properties: Value = top_level.map(|field| (field.name(), json!({ "title": field.name_zh }))).collect();

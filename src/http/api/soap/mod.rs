@@ -110,8 +110,8 @@ fn body_read_error(error: BodyError) -> Fault {
     }
 }
 
-/// Converts a result into response fields with a return code. An error's return code is `0` followed by the four digits of
-/// its CH-code.
+/// Converts a settlement operation's result into SOAP response fields with a `return_code`. The code is `00000` for success,
+/// `90001` for an unknown outcome, and for a rejection `0` followed by the four digits of its `CH-` error code.
 fn with_return_code(answer: Result<Value, Error>) -> Map<String, Value> {
     let fault = match answer {
         Ok(Value::Object(mut answer)) => {
