@@ -105,8 +105,8 @@ th:first-child,td:first-child,th:nth-child(2),td:nth-child(2){text-align:left}.b
 const EARLIER: &str = "<p>更早的日期只列出有搁置、在途或差额的行。Earlier days are listed only if they have parked records, records in flight or a gap. 全部 All: \
      <code>civilhub books</code></p>";
 
-/// Selects the reconciliation rows to show: the most recent days that have data, plus earlier rows with parked, in-flight or
-/// missing records.
+/// Selects the reconciliation rows for the status page: the last `DAYS` days that have data, plus earlier rows with parked,
+/// in-flight or missing records.
 fn visible_rows(books: &[BalanceRow]) -> Vec<&BalanceRow> {
     let days: BTreeSet<&str> = books.iter().map(|line| line.date.as_str()).collect();
     let first = days.into_iter().nth_back(DAYS - 1).unwrap_or_default();

@@ -48,8 +48,8 @@ pub(super) fn not_found() -> Fault {
     Fault::new(NOT_FOUND, "no such item exists in your divisions")
 }
 
-/// Formats a source key for display, hiding any ID number in it. Events already hide such keys, so this is a second
-/// safeguard.
+/// Formats a record's key in its source system for display, hiding any resident ID number in it. Events already hide such keys,
+/// so this is a second safeguard.
 pub(super) fn shown_key(key: &str) -> String {
     in_groups(model::china::key::for_display(key))
 }
@@ -64,7 +64,7 @@ pub(super) fn is_personal(term: &str) -> bool {
     mobile || valid(18) || term.len() == 15 && valid(15)
 }
 
-/// Rejects a search by personal data, because the result would reveal who is in the hub.
+/// Rejects a search term that is a resident ID number or a mobile number, because the result would reveal who is in the hub.
 pub(super) fn refuse_personal(term: &str) -> Result<(), Fault> {
     if is_personal(term) {
         return Err(personal_search_error());
@@ -77,8 +77,8 @@ pub(super) fn personal_search_error() -> Fault {
 }
 
 impl Console {
-    /// Writes to the audit log who is about to view which data and why. Each item gets its own entry, because a person may
-    /// ask who saw their data. Callers must show nothing unless this succeeds.
+    /// Writes one audit log entry per item in `accesses`, saying that `viewer` is about to see that personal data and why.
+    /// Entries are separate because a person may ask who saw their data. Callers must show nothing unless this succeeds.
     pub(super) async fn audit_access(&self, viewer: &Viewer, accesses: &[DataAccess<'_>], reason: &str) -> Result<(), Fault> {
         let reason = redact_numbers(reason);
         let entry = |access: &DataAccess<'_>| Entry {
@@ -117,14 +117,15 @@ pub(super) async fn run_name_indexing(console: Weak<Console>) {
     }
 }
 
-/// Returns whether the audit log has a recent access by this user to this person. This avoids duplicate entries, since every
-/// sort and export reloads the page.
+/// Returns whether the audit log shows that the account `name` accessed the person with the person index key `key` in the last
+/// ten minutes. This avoids duplicate entries, since every sort and export reloads the page.
 pub(super) async fn has_recent_access(store: &Store, name: &str, key: &str) -> Result<bool, db::Error> {
     let bodies = ledger::repository::chains::access_bodies_since(store, key, clock::millis() - ACCESS_DEDUP_MILLIS).await?;
     Ok(bodies.iter().any(|body| serde_json::from_str::<Value>(body).is_ok_and(|body| body["by"] == name)))
 }
 
-/// Returns the division of each event ID, as the router recorded it in the ledger.
+/// Returns the administrative division code of each event, keyed by event ID, as the router wrote it to the audit log. Events
+/// without such an entry are omitted.
 pub(super) async fn divisions(store: &Store, events: &[&str]) -> Result<BTreeMap<String, String>, db::Error> {
     let division = |line: LedgerRow| Some((line.body_json()["division"].as_str()?.to_owned(), line.event_id));
     let divisions = line::received(store, events).await?.into_iter().filter_map(division);

@@ -51,8 +51,8 @@ pub async fn add(store: &Store, keys: &Keys, new: &NewAccount<'_>, by: &str) -> 
     }
 }
 
-/// Sets a new password and TOTP secret, activates and unlocks the account, and ends its sessions. Returns the secret in
-/// base32.
+/// Sets a new password and TOTP secret for a console account, activates and unlocks it, and ends its sessions. Returns the
+/// secret in base32. `by` is the actor named in the audit log.
 ///
 /// # Errors
 /// The account does not exist, the password is invalid, or the database failed.
@@ -84,8 +84,8 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
     changed(change_with_audit(store, keys, name, AccountChange::Enable, by).await)
 }
 
-/// Changes the role and division of a local account, for example after a transfer, and ends its sessions. The name stays, so
-/// the user still cannot approve their own earlier requests.
+/// Changes the role and administrative division of a local (non-OIDC) console account, for example after a transfer, and ends
+/// its sessions. The name stays, so the user still cannot approve their own earlier requests.
 ///
 /// # Errors
 /// The local account or the division does not exist, or the database failed.
@@ -140,7 +140,8 @@ async fn change_with_audit(
     tx.commit().await.map(|()| 1)
 }
 
-/// Writes an account change to the audit log.
+/// Appends an audit log entry in `tx` saying that `by` performed `action`, such as `reset`, on a console account. `grant` holds
+/// the account's name, role and division.
 pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, action: &str, by: &str, grant: &Grant) -> Result<(), db::Error> {
     let name = redact_numbers(&grant.name);
     let entry = Entry {
@@ -154,7 +155,7 @@ pub(super) async fn audit_change(keys: &Keys, tx: &mut Tx, action: &str, by: &st
     chain::append_shared(&keys.ledger, tx, CHAIN, &[entry]).await
 }
 
-/// Lists all accounts by name.
+/// Lists all console accounts, ordered by name.
 ///
 /// # Errors
 /// The database failed.

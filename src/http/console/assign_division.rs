@@ -10,7 +10,8 @@ use identity::repository::reviews;
 const INTERVAL: Duration = Duration::from_secs(2);
 const PAGE: i64 = 1_000;
 
-/// Assigns divisions in a loop until the console is dropped.
+/// Background loop that gives identity review tasks and disputes the administrative division of the record they concern, so
+/// that they can be filtered by office. It ends when the console is dropped.
 pub(super) async fn run(console: Weak<Console>) {
     while let Some(store) = console.upgrade().map(|console| console.hub.store.clone()) {
         if let Err(error) = assign_to_reviews(&store).await {
@@ -49,8 +50,8 @@ async fn assign_to_disputes(store: &Store) -> Result<(), Error> {
     }
 }
 
-/// Looks up the divisions of events, skipping those whose ledger archive is unreadable. A missing archive part thus delays
-/// only its own records, and `ledger verify` reports it.
+/// Returns the administrative division code of each event, keyed by event ID, skipping events whose audit log archive is
+/// unreadable. A missing archive part thus delays only its own records, and `ledger verify` reports it.
 async fn readable_divisions(store: &Store, events: &[&str]) -> Result<BTreeMap<String, String>, Error> {
     match divisions(store, events).await {
         Err(Error::Incompatible(_)) => {}

@@ -56,7 +56,7 @@ pub(super) struct DashboardSnapshot {
 }
 
 impl DashboardSnapshot {
-    /// Returns the delivery queue of the receiver `slug`.
+    /// Returns the statistics of the delivery queue of the partner `slug`, or `None` if the snapshot has no such queue.
     pub fn queue(&self, slug: &str) -> Option<&QueueStats> {
         self.throughput.queues.iter().find(|line| line.queue.strip_prefix("deliver.") == Some(slug))
     }
@@ -88,7 +88,8 @@ pub(super) struct OpenWorkCounts {
 }
 
 impl OpenWorkCounts {
-    /// Returns the counts of open work items within the viewer's division.
+    /// Returns the numbers of open alerts, identity review tasks, household verifications and disputes in the viewer's
+    /// administrative division.
     pub fn waits(&self, viewer: &Viewer) -> PendingCounts {
         let visible = |all: &BTreeMap<String, i64>| sum_in_division(all, &viewer.division);
         PendingCounts {
@@ -99,8 +100,8 @@ impl OpenWorkCounts {
         }
     }
 
-    /// Counts the open alerts of a division and its subdivisions, as the alert list does. A township's count includes alerts
-    /// delegated to it.
+    /// Counts the open supervision alerts of the administrative division with the code prefix `digits` and its subdivisions, as
+    /// the alert list does. A township's count includes alerts delegated to it.
     pub fn alerts_of(&self, digits: &str) -> i64 {
         let is_township = digits.len() > "220101".len();
         let delegated = self
@@ -170,7 +171,8 @@ const CACHED_COUNT_THRESHOLD: i64 = 10_000;
 const MAX_GROUPS: i64 = 500;
 
 impl Console {
-    /// Returns the alert totals by rule and severity for a list filter. Large province-wide totals come from the cache.
+    /// Returns the totals, by state, rule and severity, of the supervision alerts that match `filter`. Province-wide totals
+    /// come from the dashboard cache if there are many alerts.
     pub(super) async fn sums(&self, filter: &AlertFilter) -> Result<Vec<AlertTotals>, db::Error> {
         let snapshot = self.dashboard_snapshot().await?;
         let cached = &snapshot.open.sums;
@@ -181,8 +183,8 @@ impl Console {
         Ok(cached.iter().filter(|sum| is(&filter.state, &sum.state) && is(&filter.rule, &sum.rule)).cloned().collect())
     }
 
-    /// Returns the cached number of open alerts per division. Returns `None` if the list is filtered, or small enough to
-    /// count directly.
+    /// Returns the cached number of open supervision alerts per division code. Returns `None`, so that the caller queries the
+    /// database, unless `filter` selects all open alerts and there are at least `CACHED_COUNT_THRESHOLD`.
     pub(super) async fn alerts_by_division(&self, filter: &AlertFilter) -> Result<Option<Vec<(String, i64)>>, db::Error> {
         let snapshot = self.dashboard_snapshot().await?;
         let is_unfiltered = (filter.state.as_str(), filter.rule.as_str(), filter.division.as_str()) == ("open", "", "");
@@ -191,7 +193,8 @@ impl Console {
         Ok(is_large.then(|| cached.iter().map(|(division, count)| (division.clone(), *count)).collect()))
     }
 
-    /// Returns the dead letters of a division, grouped by kind, for its work list.
+    /// Returns the dead letter groups, with their counts, of the administrative division with this code prefix. An empty prefix
+    /// means the whole province, whose groups come from the dashboard cache if there are many dead letters.
     pub(super) async fn failures(&self, division: &str) -> Result<Vec<dead_letters::Group>, db::Error> {
         self.dashboard_snapshot().await?.open.failures(&self.hub.store, division).await
     }

@@ -59,7 +59,8 @@ pub(super) fn advice(lang: Lang, code: &str) -> String {
     text.to_owned()
 }
 
-/// Formats an error as one localized sentence with its title, location and code.
+/// Formats an error for display: in Chinese as its title, field, row, column and code, and in English as the original message
+/// with the file name masked. `schema` supplies the field's display name.
 pub(super) fn describe_error(lang: Lang, schema: Option<&DatasetSchema>, fault: &Fault) -> String {
     if lang == Lang::En {
         let mut fault = fault.clone();

@@ -142,7 +142,8 @@ fn page_workbook(page: &Page) -> Result<Vec<u8>, XlsxError> {
     book.save_to_buffer()
 }
 
-/// Returns the display width of a string. A Chinese character is as wide as two digits.
+/// Returns the display width of a string in character cells: one for each ASCII character, and two for any other, such as
+/// Chinese.
 fn display_width(text: &str) -> usize {
     text.chars().map(|c| if c.is_ascii() { 1 } else { 2 }).sum()
 }

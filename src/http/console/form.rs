@@ -49,7 +49,8 @@ impl Fields {
         Some(self.get(name)).filter(|text| !text.is_empty()).map(str::to_owned)
     }
 
-    /// Returns the `reason` field, which must have at least four characters.
+    /// Returns the justification that the user typed in the `reason` field for the audit log. Fails if it has fewer than four
+    /// visible characters.
     pub fn reason(&self) -> Result<&str, Fault> {
         let reason = self.get("reason");
         if normalize_input(reason).chars().count() < 4 {

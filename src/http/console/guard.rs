@@ -40,13 +40,13 @@ pub(super) fn limiter(per_second: u32, burst: u32) -> DefaultDirectRateLimiter {
 }
 
 impl Console {
-    /// Applies the per-session rate limit to one request.
+    /// Counts one request against the rate limit of this console session, and fails if the limit is exceeded.
     pub(super) fn admit(&self, session: &str) -> Result<(), Fault> {
         let limiter = self.limits.get_with(session.to_owned(), || Arc::new(limiter(PAGES_PER_SECOND, PAGE_BURST)));
         limiter.check().map_err(|_| rate_limit_error())
     }
 
-    /// Applies the global rate limit to one login attempt.
+    /// Counts one login attempt against the rate limit shared by all accounts, and fails if the limit is exceeded.
     pub(super) fn admit_login(&self) -> Result<(), Fault> {
         self.logins.check().map_err(|_| rate_limit_error())
     }

@@ -45,7 +45,8 @@ impl HealthReport {
     }
 }
 
-/// Assesses a source system: whether it is being read, and whether its records are accepted.
+/// Returns the health of a source system for display, judged by whether it is paused, its latest poll failed or is overdue, or
+/// too many of its records are dead-lettered.
 pub(super) fn system(lang: Lang, spec: &AdapterSpec, stats: &SystemStats, poll: Option<&PollStatus>) -> HealthReport {
     let (now, none) = (clock::millis(), PollStatus::default());
     let poll = poll.unwrap_or(&none);
@@ -104,13 +105,15 @@ fn paused(lang: Lang, pause: &Pause) -> HealthReport {
     HealthReport::new(Health::Warn, text)
 }
 
-/// Returns the Chinese title of the first error code in a source's error message.
+/// Returns the Chinese title of the first `CH-` error code in the error message of a failed source poll, or the title of
+/// `CH-2001` if there is no code.
 fn reason(text: &str) -> String {
     let code = text.match_indices("CH-").find_map(|(at, _)| text.get(at..at + 7));
     error_text::title(Lang::Zh, code.unwrap_or("CH-2001"))
 }
 
-/// Assesses a receiver by its pause state, queue age, dead letters and unfetched deliveries.
+/// Returns the health of deliveries to a partner, judged by whether they are paused, the age of the oldest queued message, dead
+/// letters, and deliveries that the partner has not fetched.
 pub(super) fn receiver(lang: Lang, partner: &Partner, snapshot: &DashboardSnapshot) -> HealthReport {
     let pickup = snapshot.pickups.get(&partner.slug).copied().unwrap_or_default();
     let Some(queue) = snapshot.queue(&partner.slug) else { return HealthReport::default() };
@@ -139,7 +142,7 @@ pub(super) fn receiver(lang: Lang, partner: &Partner, snapshot: &DashboardSnapsh
     }
 }
 
-/// Assesses a queue by the age of its oldest message.
+/// Returns a queue's health by the age of its oldest message: a warning from five minutes, and an error from one hour.
 pub(super) fn queue_age(lang: Lang, queue: &QueueStats) -> HealthReport {
     let text = || match lang {
         Lang::Zh => format!("{} 条在等，最久 {}", thousands(queue.messages), format_duration(lang, queue.oldest_seconds)),
@@ -154,7 +157,8 @@ pub(super) fn queue_age(lang: Lang, queue: &QueueStats) -> HealthReport {
     }
 }
 
-/// Assesses the hub itself: whether it is running and every role has a process.
+/// Returns the hub's own health: bad if no process has recently reported queue depths, or if no running process has one of the
+/// required roles.
 pub(super) fn hub(lang: Lang, snapshot: &DashboardSnapshot) -> HealthReport {
     if snapshot.throughput.seen_seconds.is_some_and(|seconds| seconds <= SILENT_SECONDS) {
         let missing: Vec<&str> =

@@ -15,7 +15,8 @@ pub(super) fn page_help(lang: Lang, name: &str) -> &'static str {
     texts.get(name).map_or("", String::as_str)
 }
 
-/// Parses the manual's table rows of the form `| name, name | description | roles |`.
+/// Parses the manual's table rows of the form `| name, name | description | roles |` into a map from each page name to its
+/// description.
 fn read(manual: &'static str) -> Texts {
     let rows = manual.lines().filter_map(|line| line.strip_prefix("| ")?.split_once(" | "));
     rows.flat_map(|(names, rest)| {

@@ -109,7 +109,8 @@ const LABELS: &[(&str, &str)] = &[
     ("sent", "来源单位处理中"),
 ];
 
-/// Returns the display label for a state, kind or stage stored in the database.
+/// Returns the display label for a state, kind or stage stored in the database. An unknown term is shown unchanged in English,
+/// and as 其他 (other) in Chinese.
 pub(super) fn localized_term(lang: Lang, term: &str) -> String {
     match LABELS.iter().find(|(key, _)| *key == term) {
         Some(("lying", zh)) => lang.t(zh, "waiting to be fetched").to_owned(),

@@ -94,7 +94,8 @@ pub struct Console {
 }
 
 impl Console {
-    /// Creates the console and starts its background tasks, which run until it is dropped.
+    /// Creates the console's shared state and starts its background tasks: dashboard refresh, person name indexing, and
+    /// assigning divisions to review tasks and disputes. The tasks run until the console is dropped.
     pub fn new(hub: Arc<Hub>) -> Arc<Self> {
         let console = Arc::new(Self {
             // This cannot fail here, because a hub with invalid settings does not start.
@@ -120,7 +121,7 @@ impl Console {
         console
     }
 
-    /// Returns the identity stewardship service, creating it on first use.
+    /// Returns the service with which officers review, merge and split persons in the person index, creating it on first use.
     fn stewardship(&self) -> Result<&StewardshipService, Fault> {
         if let Some(service) = self.stewardship_service.get() {
             return Ok(service);

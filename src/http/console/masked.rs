@@ -15,8 +15,8 @@ use model::{
 /// The highest sensitivity level that is shown unmasked (internal).
 const MAX_SHOWN_SENSITIVITY: u8 = 1;
 
-/// Formats a record value for display, masking it unless it is harmless. `pointer` is the field's JSON pointer, with `*` for
-/// list items.
+/// Formats a record's field value for display, masking it unless its schema field and its form show that it is safe. `pointer`
+/// is the field's JSON pointer, with `*` for list items.
 pub(super) fn value(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, value: &Value) -> String {
     let text = match value {
         Value::String(text) => text.clone(),
@@ -32,8 +32,8 @@ pub(super) fn value(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, v
     mask_text(lang, field.map(|field| &field.kind), &text)
 }
 
-/// Returns the mask for a value. It includes the length, which helps debugging, unless that would reveal one of a few
-/// possible values: a code, `true`, or an enum value such as `abandoned`.
+/// Returns the `***` text that replaces a masked value. It includes the value's length, which helps debugging, unless that
+/// would reveal one of a few possible values: a code, `true`, or an enum value such as `abandoned`.
 fn mask_text(lang: Lang, kind: Option<&Kind>, text: &str) -> String {
     if matches!(kind, Some(Kind::Code(_))) || dead_letters::is_choice(text) {
         return "***".to_owned();
@@ -44,8 +44,8 @@ fn mask_text(lang: Lang, kind: Option<&Kind>, text: &str) -> String {
     }
 }
 
-/// Returns whether a value may be shown unmasked: harmless values, amounts and measures, and case and document numbers. Bank
-/// balances are more sensitive than other amounts and stay masked.
+/// Returns whether a field's value may be shown unmasked: low-sensitivity codes, dates and booleans, amounts and measures, and
+/// case and document numbers. Bank balances are more sensitive than other amounts and stay masked.
 fn is_shown(field: &Field, text: &str) -> bool {
     let figure = matches!(field.kind, Kind::Money | Kind::Integer | Kind::Number);
     // Exclude phone numbers, which are longer and have no decimals.
@@ -61,7 +61,8 @@ fn is_shown(field: &Field, text: &str) -> bool {
     number || (field.sensitivity <= MAX_SHOWN_SENSITIVITY || measure) && has_restricted_form(&field.kind, text)
 }
 
-/// Formats an unmasked string for a user who has given a reason. A code is shown with its meaning.
+/// Formats the string value of the field at `pointer` without masking, for a user who has given a reason to see personal data.
+/// On Chinese pages, a code list value is shown as its name followed by the code.
 pub(super) fn plain(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, text: &str) -> String {
     let field = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer));
     field.map_or_else(|| text.to_owned(), |field| explained(lang, &field.kind, text))
@@ -72,7 +73,8 @@ fn explained(lang: Lang, kind: &Kind, text: &str) -> String {
     if name == text { name } else { format!("{name}（{text}）") }
 }
 
-/// Formats any unmasked JSON value in the page's language, for a user who has given a reason.
+/// Formats a JSON value without masking, for a user who has given a reason to see personal data. Chinese pages show booleans
+/// and code list values by their Chinese names.
 pub(super) fn open(lang: Lang, kind: &Kind, value: &Value) -> String {
     match value {
         Value::String(text) => code_name(lang, kind, text.clone()),
@@ -82,7 +84,8 @@ pub(super) fn open(lang: Lang, kind: &Kind, value: &Value) -> String {
     }
 }
 
-/// Replaces a code by its Chinese name on Chinese pages. Other values are returned unchanged.
+/// Replaces a code list value by its Chinese name, if the field's `kind` is a code list and the page is Chinese. Returns `text`
+/// unchanged otherwise.
 pub(super) fn code_name(lang: Lang, kind: &Kind, text: String) -> String {
     let Kind::Code(list) = kind else { return text };
     let entry = codes::CodeLists::embedded().get(list).and_then(|list| list.find(&text));

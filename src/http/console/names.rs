@@ -103,12 +103,14 @@ fn find(list: &[(&str, &'static str)], slug: &str) -> Option<&'static str> {
     list.iter().find(|(key, _)| *key == slug).map(|(_, zh)| *zh)
 }
 
-/// Returns the display name of a data use purpose.
+/// Returns the display name of the purpose for which an agreement shares data, such as `payroll`: its Chinese name, or the slug
+/// in English.
 pub(super) fn purpose(lang: Lang, slug: &str) -> String {
     lang.t(find(&PURPOSES, slug).unwrap_or("其他用途"), slug).to_owned()
 }
 
-/// Returns the display name of the department office that owns a system.
+/// Returns the display name of the civil affairs office that is responsible for a source system: its Chinese name, or the slug
+/// in English.
 pub(super) fn office(lang: Lang, slug: &str) -> String {
     lang.t(find(&OFFICES, slug).unwrap_or("其他处室"), slug).to_owned()
 }
@@ -138,7 +140,8 @@ pub(super) fn reference(lang: Lang, text: &str) -> String {
 }
 
 impl Console {
-    /// Returns the display form of an evidence reference: a ledger row (`chain#row`) or a dead letter.
+    /// Formats a reference to an audit log row (`chain#row`) or a dead letter (`dead <id>`) in Chinese. English pages show the
+    /// reference unchanged.
     pub(super) fn proof(&self, lang: Lang, proof: &str) -> String {
         if lang == Lang::En {
             return proof.to_owned();
@@ -160,8 +163,8 @@ impl Console {
         lang.t(name.or_else(|| find(&INTERNAL_SYSTEMS, slug)).unwrap_or("其他系统"), slug).to_owned()
     }
 
-    /// Returns a table cell with the name of a record's source, linked to its page. Internal and disabled systems have no
-    /// page.
+    /// Returns a table cell with the name of the source system or partner `slug` that a record came from, linked to its console
+    /// page. Internal and disabled systems get no link.
     pub(super) fn origin(&self, lang: Lang, slug: &str) -> Cell {
         if self.hub.adapters.iter().any(|spec| spec.slug.as_str() == slug) {
             Cell::link(self.system(lang, slug), format!("/console/adapters/{slug}"))
@@ -182,8 +185,8 @@ impl Console {
         lang.t(if slug.is_empty() { "" } else { title }, slug).to_owned()
     }
 
-    /// Returns the display name of a dead letter's content. `name` is a dataset, or a source table or file, which is shown as
-    /// the datasets it maps to.
+    /// Returns the display name of the kind of data in a dead letter. `name` is a dataset, or a table or file of the source
+    /// `system`, which Chinese pages show as the first two datasets it maps to.
     pub(super) fn content(&self, lang: Lang, system: &str, name: &str) -> String {
         let spec = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == system);
         let object = spec.and_then(|spec| spec.objects.iter().find(|object| object.name == name));
@@ -192,7 +195,8 @@ impl Console {
         names.join("、")
     }
 
-    /// Returns the field names that an adapter declares for a source table or file. The list is empty for a dataset.
+    /// Returns the field names that the adapter of `system` declares for its source table or file `name`. The list is empty if
+    /// `name` is a dataset or is unknown.
     pub(super) fn declared_names(&self, system: &str, name: &str) -> Vec<String> {
         let spec = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == system);
         spec.map(|spec| spec.declared_field_names(name)).unwrap_or_default()
@@ -212,7 +216,7 @@ impl Console {
         }
     }
 
-    /// Returns the IDs of the rules whose display name satisfies `has`.
+    /// Returns the IDs of the supervision rules and built-in alerts whose display name satisfies the predicate `has`.
     pub(super) fn rules_matching(&self, lang: Lang, has: &dyn Fn(&str) -> bool) -> Vec<String> {
         let _ = self.rule(lang, "");
         let ids = self.rules.get().into_iter().flat_map(BTreeMap::keys).map(String::as_str);

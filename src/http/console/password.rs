@@ -14,7 +14,7 @@ const COST: (u32, u32, u32) = (19 * 1024, 2, 1);
 /// Suffix of a stored hash whose password was set by the administrator who created or reset the account.
 pub(super) const INITIAL_PASSWORD_SUFFIX: &str = "$given";
 
-/// Hashes a password with a random salt and returns the string to store.
+/// Hashes a password with Argon2id and a random salt, and returns the PHC string to store. Returns `None` if hashing fails.
 pub(super) fn hash_for_storage(password: &str) -> Option<String> {
     let mut salt = [0; 16];
     rand::rng().fill_bytes(&mut salt);

@@ -19,7 +19,8 @@ pub(super) struct PickupStatus {
 }
 
 impl PickupStatus {
-    /// Describes the status for display: all fetched, how many are waiting and for how long, or never fetched.
+    /// Describes for display whether a partner has fetched its deliveries: all fetched, or how many are waiting, for how long,
+    /// and whether it has never fetched any.
     pub fn text(&self, lang: Lang) -> String {
         let (waiting, age) = (thousands(self.waiting), format_duration(lang, (clock::millis() - self.since).max(0) / 1000));
         match (lang, self.waiting, self.has_fetched) {
@@ -33,7 +34,8 @@ impl PickupStatus {
     }
 }
 
-/// Loads the pickup status of every mailbox and folder receiver, by partner slug.
+/// Loads, by partner slug, how many deliveries wait to be fetched from each partner's mailbox or folder, since when, and
+/// whether the partner has ever fetched any.
 pub(super) async fn all(store: &Store) -> Result<BTreeMap<String, PickupStatus>, Error> {
     let mut all: BTreeMap<String, PickupStatus> = BTreeMap::new();
     for mailbox in dispatcher::repository::mailbox::pickup_backlogs(store).await? {

@@ -13,8 +13,8 @@ use errors::Fault;
 use model::clock;
 use settings::keys::Keys;
 
-/// Returns the account name of an OIDC user. Creates the account at the first login, and updates its role and division at
-/// later ones.
+/// Returns the console account name of an OIDC user. Creates the account at the first login, and updates its role and division
+/// at later logins. Fails if the account is disabled, the name is taken, or a new account has no division.
 pub(super) async fn provision(store: &Store, keys: &Keys, user: &OidcUser) -> Result<String, Fault> {
     let Some(found) = upsert_account(store, keys, user).await.map_err(|error| error.fault())? else {
         login_log::record_rejection(store, keys, "", login_log::NOT_ACCEPTED).await?;
@@ -31,8 +31,8 @@ pub(super) async fn provision(store: &Store, keys: &Keys, user: &OidcUser) -> Re
     Err(Fault::new(LOGIN, "the account is disabled").hint("`civilhub console user enable` enables it"))
 }
 
-/// Builds the error for an account name that is already in use. After a change of issuer, every user's own account looks like
-/// someone else's.
+/// Builds the error for an OIDC login whose account name is already in use. If the name belongs to an OIDC account, the hint
+/// suggests rebinding it, because after a change of issuer every user's own account looks like someone else's.
 async fn name_conflict_error(store: &Store, name: &str) -> Result<Fault, db::Error> {
     if !accounts::is_provider_account(store, name).await? {
         return Ok(Fault::new(WRONG_ACCOUNT, "another account already has the name that the provider gives")
@@ -42,8 +42,8 @@ async fn name_conflict_error(store: &Store, name: &str) -> Result<Fault, db::Err
         .hint("if it is the same person, as after a change of `oidc.issuer`, rebind it with `civilhub console user bind`"))
 }
 
-/// Ends all sessions of an identity that the provider no longer grants an account, and logs the rejection. Otherwise earlier
-/// sessions would keep their role and division.
+/// Ends all sessions of the OIDC user with the issuer and subject hash `origin`, whose claims no longer grant an account, and
+/// writes the rejected login to the audit log. Otherwise earlier sessions would keep their role and division.
 pub(super) async fn revoke_identity(store: &Store, keys: &Keys, origin: &str) -> Result<(), Fault> {
     let failed = |error: db::Error| error.fault();
     session::end_provider_sessions(store, "", origin).await.map_err(failed)?;
@@ -51,7 +51,8 @@ pub(super) async fn revoke_identity(store: &Store, keys: &Keys, origin: &str) ->
     login_log::record_rejection(store, keys, &name, login_log::NOT_ACCEPTED).await
 }
 
-/// Creates or updates the account from the provider's claims, and writes any change to the audit log.
+/// Creates or updates an OIDC user's console account, and writes any change to the audit log. Returns `None` if a new account
+/// would have no division, or another account has the name.
 async fn upsert_account(store: &Store, keys: &Keys, user: &OidcUser) -> Result<Option<ProviderAccount>, db::Error> {
     let mut tx = store.begin().await?;
     let division = match &user.division {

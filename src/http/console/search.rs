@@ -71,8 +71,9 @@ const STEPS: [Kind; 10] = [
 /// The display state of a delivery that its receiver has not fetched yet.
 pub(super) const AWAITING_PICKUP: &str = "lying";
 
-/// Returns the event subjects that a source key may have. A key that contains an ID number is replaced by its keyed hash.
-/// Such a hash (64 hex digits) may itself look like it contains an ID number, so it is also tried unchanged.
+/// Returns the event subjects under which a record with this source system key may be stored. A key that contains a resident ID
+/// number is replaced by its keyed hash. Such a hash (64 hex digits) may itself look like it contains an ID number, so it is
+/// also tried unchanged.
 fn subjects(key: &str, hash: &KeyedHash) -> Vec<String> {
     if !has_identity_number(key) {
         return vec![key.to_owned()];
@@ -84,8 +85,8 @@ fn subjects(key: &str, hash: &KeyedHash) -> Vec<String> {
     subjects
 }
 
-/// Returns alternative keys for a search term with grouped digits: first with the console's own grouping removed, then with
-/// all spaces between digits removed.
+/// Returns alternative record keys to try for a search term whose digits are grouped by spaces: first with the console's own
+/// grouping removed, then with all spaces between digits removed. The term itself is not included.
 fn ungrouped(term: &str) -> Vec<String> {
     let is_digit = |c: char| c.is_ascii_digit();
     let mut joined = String::with_capacity(term.len());
@@ -110,8 +111,8 @@ fn newest_first(mut hits: Vec<Hit>) -> Vec<Hit> {
     hits
 }
 
-/// Derives each event's processing state from its ledger entries. An event does not count as delivered while any receiver has
-/// yet to fetch it.
+/// Derives each event's latest processing step from the audit log rows `lines`, keyed by event ID. An event does not count as
+/// delivered while any partner has yet to fetch it.
 async fn processing_states(store: &Store, lines: Vec<LedgerRow>) -> Result<BTreeMap<String, Hit>, db::Error> {
     let mut states: BTreeMap<String, Hit> = BTreeMap::new();
     for line in lines.into_iter().filter(|line| STEPS.iter().any(|kind| line.is(*kind))) {
@@ -137,7 +138,8 @@ async fn processing_states(store: &Store, lines: Vec<LedgerRow>) -> Result<BTree
     Ok(states)
 }
 
-/// Finds the request records that make up the service request `id`, which has no page of its own.
+/// Returns search results for the source records that make up the citizen's service request `id`, which has no console page of
+/// its own.
 async fn of_matter(store: &Store, id: &str) -> Result<Vec<Hit>, db::Error> {
     let records = community::records_of_matter(store, id, MAX_RECORDS_PER_CASE).await?;
     let hit = |community::MatterRecord { event_id, object_id, system }| Hit { event_id, object_id, system, ..Hit::default() };
@@ -145,8 +147,8 @@ async fn of_matter(store: &Store, id: &str) -> Result<Vec<Hit>, db::Error> {
 }
 
 impl Console {
-    /// Finds records by exact source key or case number, using indexes. Also returns whether the case may have more records
-    /// than were read.
+    /// Finds the records in the viewer's division with exactly this source system key, case number or service request ID, using
+    /// indexes. The `bool` is true if the case may have more records than were read.
     ///
     /// # Errors
     /// The search term is personal data. A match would reveal who is in the hub.
@@ -180,7 +182,8 @@ impl Console {
         Ok((self.complete(viewer, hits).await.map_err(|error| error.fault())?, is_truncated))
     }
 
-    /// Returns the records most recently received by the routers, newest first.
+    /// Returns up to `MAX_HITS` of the records that the routers received most recently, newest first, limited to the viewer's
+    /// division.
     pub(super) async fn newest(&self, viewer: &Viewer) -> Result<Vec<Hit>, db::Error> {
         let (store, mut hits) = (&self.hub.store, Vec::new());
         for chain in ledger::repository::chains::router_chain_names(store).await? {
@@ -193,7 +196,8 @@ impl Console {
         Ok(hits)
     }
 
-    /// Fills in each result's state from the ledger, and removes results outside the viewer's division.
+    /// Fills in each search result's latest processing step and division from the audit log, hides resident ID numbers in its
+    /// key, and removes results outside the viewer's division.
     async fn complete(&self, viewer: &Viewer, mut hits: Vec<Hit>) -> Result<Vec<Hit>, db::Error> {
         let lines = line::of(&self.hub.store, hits.iter().map(|hit| &hit.event_id)).await?;
         let states = processing_states(&self.hub.store, lines).await?;
@@ -209,7 +213,8 @@ impl Console {
         Ok(hits)
     }
 
-    /// Finds the latest version of every object, in any source, that has this source key.
+    /// Returns a search result for the latest version of every record, in any source system and dataset, whose key in its
+    /// source is `key`.
     async fn by_subject(&self, key: &str) -> Result<Vec<Hit>, db::Error> {
         let subjects = subjects(key, &KeyedHash::new(&self.hub.keys.hmac));
         let mut objects = BTreeMap::new();
@@ -235,7 +240,8 @@ impl Console {
     }
 }
 
-/// Returns all (system, dataset) pairs: from adapters, partners that submit batches, and citizen service platforms.
+/// Returns every (source system, dataset) pair from which the hub receives records: through adapters, partners' bulk uploads,
+/// and external platforms that submit citizens' service requests.
 fn sources<'a>(adapters: &'a [Arc<AdapterSpec>], partners: &'a [Partner]) -> BTreeSet<(&'a str, &'a str)> {
     let mut sources = BTreeSet::new();
     for spec in adapters {

@@ -185,13 +185,14 @@ fn page_of(path: &str) -> &str {
     }
 }
 
-/// Redirects to the login page, which then returns to the requested page.
+/// Redirects a request without a valid session to the login page, which returns to the requested page after the login.
 fn to_login(parts: &Parts) -> Response {
     let location = login_for(&Viewer::anonymous(parts).path, parts.method == Method::POST);
     (StatusCode::SEE_OTHER, [(header::LOCATION, location)]).into_response()
 }
 
-/// Builds the login URL that returns to `page`. If a form was `sent`, the login page tells the user that it was not saved.
+/// Builds the login URL that returns to `page` afterwards. `sent` says that the request was a form submission, so the login
+/// page tells the user that it was not saved.
 fn login_for(page: &str, sent: bool) -> String {
     if page == "/console/login" || page == "/console" {
         return "/console/login".to_owned();
@@ -204,7 +205,8 @@ fn hash(token: &str) -> String {
     hex::encode(Sha256::digest(token.as_bytes()))
 }
 
-/// Loads a session and records its use. An expired session is ended instead.
+/// Loads the session `id` and updates its last-used time, at most once a minute. Returns `None` if it is unknown, its account
+/// is disabled, or it has expired. An expired session is deleted.
 async fn find(store: &Store, id: &str) -> Result<Option<Session>, Error> {
     let Some(session) = accounts::session(store, id).await? else { return Ok(None) };
     let now = clock::millis();
@@ -219,8 +221,8 @@ async fn find(store: &Store, id: &str) -> Result<Option<Session>, Error> {
     Ok(Some(session))
 }
 
-/// Creates a session and returns its cookie token. `sid` and the encrypted `token` come from the OIDC provider, and are empty
-/// for a local account.
+/// Creates a session for the account `name`, deletes expired and surplus sessions, and returns the cookie token. `sid` and the
+/// encrypted `token` come from the OIDC provider, and are empty for a local account.
 pub(super) async fn begin(store: &Store, name: &str, sid: &str, token: String) -> Result<String, Error> {
     let (cookie_token, now) = (random_token(), clock::millis());
     let mut tx = store.begin().await?;

@@ -69,8 +69,8 @@ impl TableParams {
         params
     }
 
-    /// Returns the options for the table with this index, for tables that the database paginates. Other tables of the page
-    /// get the defaults.
+    /// Returns the sorting, search, paging and export options that a database query must apply for the page's table number
+    /// `table`. Returns the defaults unless the URL's parameters address that table.
     pub fn of(&self, table: usize) -> TableQuery<'_> {
         let is_selected = self.table == table;
         TableQuery {
@@ -96,8 +96,8 @@ pub(super) struct TableQuery<'a> {
 }
 
 impl TableQuery<'_> {
-    /// Returns how many rows to count at most in an unbounded table: just over the export limit, plus the rows of earlier
-    /// pages.
+    /// Returns the number at which to stop counting the rows of a very large table: one more than the export limit, plus the
+    /// rows of the pages before the requested page.
     pub fn count_limit(&self) -> usize {
         self.page.saturating_mul(ROWS).saturating_add(MAX_EXPORT_ROWS + 1)
     }
@@ -126,8 +126,8 @@ pub(super) fn with_table_params(path: &str, params: &[(&str, String)]) -> String
     if query.is_empty() { page.to_owned() } else { format!("{page}?{query}") }
 }
 
-/// Applies the requested sorting, search and paging to a page's tables. Returns a download response if an export was
-/// requested.
+/// Applies the sorting, search and paging in the viewer's URL to the tables among a page's `parts`. Returns the CSV or XLSX
+/// download if an export was requested, and otherwise `None`. Does nothing for a POST request.
 pub(super) fn arrange(viewer: &Viewer, parts: &mut [Part]) -> Option<Response> {
     // A POST response has no URL that table links could reload.
     if !viewer.is_get {
@@ -158,7 +158,8 @@ pub(super) fn arrange(viewer: &Viewer, parts: &mut [Part]) -> Option<Response> {
     None
 }
 
-/// Attaches the control links to a table, and keeps only the rows of the requested page.
+/// Attaches the sorting, paging and export links to a table, and keeps only the rows of the requested page. `has_search` says
+/// whether to show the search box.
 fn tools(viewer: &Viewer, table: &mut Table, params: &TableParams, has_search: bool) {
     let (lang, rows) = (viewer.lang, table.of.unwrap_or(table.rows.len()));
     if rows == 0 && params.find.is_empty() {
@@ -211,7 +212,8 @@ fn tools(viewer: &Viewer, table: &mut Table, params: &TableParams, has_search: b
     }
 }
 
-/// Formats the row count and page number, and mentions the export limit if it applies.
+/// Formats a table's total row count and its page number (`page` counts from 0), and mentions the export limit if the table
+/// exceeds it.
 fn count(lang: Lang, rows: usize, page: usize, pages: usize) -> String {
     let (all, limit, page) = (thousands_of(rows), thousands_of(MAX_EXPORT_ROWS), page + 1);
     match lang {

@@ -10,19 +10,19 @@ const STEP_SECONDS: i64 = 30;
 /// Length of a secret, in bytes.
 const LENGTH: usize = 20;
 
-/// Generates a random secret.
+/// Generates a random 160-bit TOTP secret.
 pub(super) fn secret() -> [u8; LENGTH] {
     let mut secret = [0; LENGTH];
     rand::rng().fill_bytes(&mut secret);
     secret
 }
 
-/// Returns the time step that contains a Unix time in milliseconds.
+/// Returns the number of the 30-second TOTP time step that contains `millis`, a Unix time in milliseconds.
 pub(super) fn step(millis: i64) -> i64 {
     millis / 1000 / STEP_SECONDS
 }
 
-/// Computes the six-digit code of a time step.
+/// Computes the six-digit TOTP code (RFC 6238) of `secret` for a 30-second time step.
 pub(super) fn code(secret: &[u8], step: i64) -> String {
     let mut mac = Hmac::<Sha1>::new_from_slice(secret).unwrap_or_else(|_| Hmac::new(&Default::default()));
     mac.update(&step.to_be_bytes());
@@ -32,8 +32,8 @@ pub(super) fn code(secret: &[u8], step: i64) -> String {
     format!("{:06}", number % 1_000_000)
 }
 
-/// Verifies a code against the step `now` and its two neighbours, and returns the matching step. Steps up to `used` are
-/// rejected, to prevent replay.
+/// Verifies the TOTP code `given` against the time step `now` and its two neighbours. Returns the matching step, or `None` if
+/// the code is wrong. Steps up to `used`, the last step accepted, are rejected to prevent replay.
 pub(super) fn verify_code(secret: &[u8], given: &str, now: i64, used: i64) -> Option<i64> {
     use subtle::ConstantTimeEq;
     let is_match = |step: &i64| bool::from(code(secret, *step).as_bytes().ct_eq(given.as_bytes()));

@@ -67,7 +67,7 @@ impl HealthSummary {
         Self { problems, systems, receivers, not_connected }
     }
 
-    /// Adds a one-line summary if all is healthy, or else a table of the problems.
+    /// Adds the hub's overall health to `page`: a one-line summary if there are no problems, or else a table of the problems.
     pub fn show(&self, lang: Lang, page: Page) -> Page {
         if self.problems.is_empty() {
             return page.note("good", self.sentence(lang));
@@ -92,7 +92,8 @@ impl HealthSummary {
     }
 }
 
-/// Summarizes the failures and warnings of the latest doctor run.
+/// Returns up to two health problems, with the number of failures and the number of warnings in the latest run of the
+/// diagnostic checks. A count of zero is omitted.
 fn doctor_problems(console: &Console, lang: Lang) -> Vec<HealthProblem> {
     let last = console.findings.lock().unwrap_or_else(PoisonError::into_inner);
     let findings = last.iter().flat_map(|last| &last.findings);

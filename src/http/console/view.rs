@@ -101,7 +101,8 @@ pub(super) fn render(viewer: &Viewer, page: &Page, status: StatusCode) -> Respon
     response
 }
 
-/// Returns a division's full name for a code prefix, without the province name that all share.
+/// Returns the full name of the administrative division with the code prefix `digits`, without the province name that all
+/// share. An unknown code is returned as it is, and an unlisted township's code is appended to the name.
 pub(super) fn division_name(digits: &str) -> String {
     let code = format!("{digits:0<12}");
     let name = model::china::division::full_name(&code).unwrap_or_else(|_| digits.to_owned());
@@ -119,7 +120,7 @@ pub(super) fn format_timestamp(millis: i64) -> String {
     text.get(..19).unwrap_or(&text).replace('T', " ")
 }
 
-/// Formats a duration in seconds, minutes, hours or days.
+/// Formats `seconds` as a whole number of seconds, minutes, hours or days, using the largest unit that gives at least 2.
 pub(super) fn format_duration(lang: Lang, seconds: i64) -> String {
     let (number, zh, en) = match seconds {
         ..=119 => (seconds, "秒", "s"),

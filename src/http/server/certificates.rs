@@ -13,7 +13,7 @@ pub struct Validity {
     pub to: i64,
 }
 
-/// Returns the readable certificates of a PEM file, and whether all of them were readable.
+/// Returns the certificates that can be parsed from the PEM `text`, and `true` if no certificate in it was damaged.
 pub fn certificates(text: &[u8]) -> (Vec<CertificateDer<'static>>, bool) {
     let found: Vec<_> = CertificateDer::pem_slice_iter(text).filter_map(Result::ok).collect();
     let headers = String::from_utf8_lossy(text).lines().filter(|line| line.starts_with("-----BEGIN CERTIFICATE-----")).count();

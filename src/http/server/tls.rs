@@ -67,8 +67,9 @@ impl CertificateState {
         self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Reloads the certificate files when they change, until cancelled. Warns once a day if the certificate expires soon.
-    /// `seen` has the stamps of the files in use, or is `None` if the files on disk were not accepted.
+    /// Reloads the certificate files when they change, until cancelled, and warns once a day if the certificate expires soon.
+    /// `seen` holds the modification times, sizes and permissions of the files in use, or is `None` if the files on disk were
+    /// not accepted.
     async fn watch(self: Arc<Self>, mut seen: Option<Stamps>, cancel: CancellationToken) {
         // Keep retrying rejected files, because they may become valid without changing, as when a certificate's first day
         // arrives.
@@ -129,7 +130,8 @@ impl TlsListener {
         Self::open_after(None, files, cancel).await
     }
 
-    /// Like [`Self::open`], but replaces a previous listener and keeps its certificates while the files are unusable.
+    /// Starts a TLS listener like [`Self::open`]. `previous` holds the certificates of the listener being replaced, if any,
+    /// which stay in use while the files are unusable.
     ///
     /// # Errors
     /// The files are unusable and there is no previous listener, or the address is in use.
@@ -160,7 +162,8 @@ impl TlsListener {
         Ok(Self { ready, address, in_use: ActiveCertificates(current) })
     }
 
-    /// Returns the handle for [`Self::open_after`]. It reflects reloads for as long as this listener runs.
+    /// Returns a handle to this listener's current certificates, to pass to [`Self::open_after`] for its replacement. The
+    /// handle reflects certificate reloads for as long as this listener runs.
     pub fn in_use(&self) -> ActiveCertificates {
         self.in_use.clone()
     }
@@ -188,8 +191,8 @@ impl Listener for TlsListener {
     }
 }
 
-/// Accepts connections and performs their handshakes. Releases the address as soon as the receiver is dropped, because a
-/// reload binds it again immediately.
+/// Accepts TCP connections, performs at most `max_handshakes` TLS handshakes at once, and sends the established streams to
+/// `send`. Releases the address as soon as the channel's receiver is dropped, because a reload binds it again immediately.
 async fn accept(
     tcp: TcpListener,
     current: Arc<CertificateState>,

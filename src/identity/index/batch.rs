@@ -39,10 +39,11 @@ pub(super) struct Batch<'a> {
     pub(super) merges: Vec<(PersonNo, Assertion<'a>)>,
     pub(super) moves: Vec<Move<'a>>,
     pub(super) pending_reviews: Vec<PendingReview<'a>>,
-    /// Statements that are newly pinned to their person and can no longer be moved automatically.
+    /// Statements (distinct sets of person attributes given by records) that are newly pinned to their person and can no longer
+    /// be moved automatically.
     pub(super) pins: BTreeSet<(PersonNo, String)>,
-    /// Statements whose ID number turned out to belong to someone else (true) or to their own person (false), in order of
-    /// discovery.
+    /// Statements (distinct sets of person attributes given by records) whose ID number turned out to belong to someone else
+    /// (true) or to their own person (false), in order of discovery.
     pub(super) doubt_changes: Vec<(PersonNo, String, bool)>,
     /// Hashes of the ID numbers that were transferred from one person to another, in order.
     pub(super) transfers: Vec<(String, [PersonNo; 2])>,
@@ -55,7 +56,7 @@ pub(super) struct Batch<'a> {
     listed: FxHashSet<(EventId, String)>,
     /// Persons that this batch changes.
     pub(super) touched: BTreeSet<PersonNo>,
-    /// Sequence number of the newest person in the index.
+    /// Position of the newest person in the in-memory person index.
     pub(super) last: i64,
     pub(super) now: i64,
 }
@@ -88,7 +89,8 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Adds a person loaded from the database to the batch. Call it in order of creation, oldest first.
+    /// Adds a person loaded from the database to this batch and its matching engine, and returns the person's index within the
+    /// batch. Add persons in order of creation, oldest first.
     pub(super) fn add_person(&mut self, state: PersonState) -> PersonNo {
         let person = self.engine.add_stored_person(state.to_engine_person());
         self.engine
@@ -101,7 +103,8 @@ impl<'a> Batch<'a> {
         person
     }
 
-    /// Gives the engine the frequencies of the names in the batch. Entry 0 of `counts` is the total number of records.
+    /// Tells the matching engine how common each name in `statements` (the person attributes that records give) is. `counts`
+    /// maps a name hash to its number of records, and key 0 to the total number of records.
     pub(super) fn count_names<'s>(&mut self, statements: impl Iterator<Item = &'s Statement>, counts: &FxHashMap<i64, u32>) {
         let Some(field) = self.context.counted_field else { return };
         let all = counts.get(&0).copied().unwrap_or_default();
@@ -110,17 +113,19 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Follows the merges of this batch to the surviving person.
+    /// Returns the person that `person` has been merged into during this batch, following chains of merges, or `person` itself
+    /// if it was not merged.
     pub(super) fn root(&self, person: PersonNo) -> PersonNo {
         self.engine.root(person)
     }
 
-    /// Returns the state of the surviving person after the merges of this batch.
+    /// Returns the state of `person`, or of the person it was merged into during this batch.
     pub(super) fn person(&self, person: PersonNo) -> &PersonState {
         &self.states[self.root(person) as usize]
     }
 
-    /// Returns the moves of records away from persons that already exist in the database.
+    /// Returns this batch's reassignments of source records away from persons that already exist in the database. Reassignments
+    /// between two persons who were then merged are skipped.
     pub(super) fn moves_of_stored_persons(&self) -> impl Iterator<Item = &Move<'a>> {
         let is_known = |moved: &&Move<'_>| !self.states[moved.from as usize].is_new;
         self.moves.iter().filter(is_known).filter(|moved| self.root(moved.from) != self.root(moved.to))
@@ -130,7 +135,9 @@ impl<'a> Batch<'a> {
         statement.number.as_ref().and_then(|number| self.by_number.get(&number.hash)).map(|person| self.root(*person))
     }
 
-    /// Resolves one query to a person. Also returns the ID under which the record is filed, if it is filed with that person.
+    /// Decides which person one mention in a source record refers to, creating, updating or merging persons in this batch as
+    /// needed. `statement` holds the mention's parsed attributes. Also returns the source record's ID, if the record is stored
+    /// with that person.
     pub(super) fn decide(&mut self, query: &'a NormalisedQuery, statement: &Arc<Statement>) -> (Decision, Option<&'a str>) {
         let assertion = self.choose_record_id(query, statement);
         let decision = match self.by_reference.get(assertion.id).cloned() {
@@ -146,10 +153,11 @@ impl<'a> Batch<'a> {
         (decision, is_filed.then_some(assertion.id))
     }
 
-    /// Chooses the ID under which a record is filed.
+    /// Chooses the ID under which the source record of `query` is stored in the person index: derived from the source system's
+    /// reference for the person, or from reference and name.
     ///
-    /// Several persons can share one reference, such as an account, a family or a village. Such a reference does not link
-    /// them, and each name under it is filed as a separate record.
+    /// Several persons can share one reference, such as an account, a family or a village. Such a reference does not make them
+    /// one person, and each name under it is stored as a separate record.
     fn choose_record_id(&self, query: &'a NormalisedQuery, statement: &Statement) -> Assertion<'a> {
         let may_be_shared = query.has_reference && query.attributes.name.is_some();
         let known = self.by_reference.get(&query.reference_id).filter(|_| may_be_shared);
@@ -196,7 +204,8 @@ impl<'a> Batch<'a> {
         self.links.push(Link { person, assertion, statement: Arc::clone(statement), evidence, remarks, is_known });
     }
 
-    /// Returns true if the batch has nothing to write.
+    /// Returns true if the batch has no record assignments, ID numbers, merges, record moves or review tasks to write to the
+    /// database.
     pub(super) fn is_empty(&self) -> bool {
         self.links.is_empty()
             && self.numbers.is_empty()
@@ -206,8 +215,8 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Returns whether a record under an account reference is about a different payee: the name changed, one of the two names is
-/// unusable, and no ID number ties them together.
+/// Returns whether the new attributes `statement` under a payment account's reference describe a different payee than the
+/// stored record `known`: the name changed, one of the two names is unusable, and no ID number ties them together.
 ///
 /// A welfare home has one account for all its foundlings. Under any other kind of reference, the same change may mean that an
 /// unnamed person was identified.
@@ -230,7 +239,8 @@ pub(super) fn tenths(bits: f32) -> i64 {
     (bits * 10.0).round() as i64
 }
 
-/// Returns whether a review reason means that two persons may be the same.
+/// Returns whether an identity review task's `reason` is an uncertain or ambiguous match, which asks whether two persons are
+/// the same.
 pub(super) fn is_about_two(reason: &str) -> bool {
     matches!(reason, UNCERTAIN | remark::AMBIGUOUS)
 }

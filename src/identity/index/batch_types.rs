@@ -33,7 +33,7 @@ pub(super) struct LinkedRecord {
 }
 
 impl LinkedRecord {
-    /// Returns whether `statement` is the record's current statement.
+    /// Returns whether `statement` is the set of person attributes that this source record currently gives.
     pub(super) fn has_statement(&self, statement: &Statement) -> bool {
         self.statement.as_ref().is_some_and(|known| known.id == statement.id)
     }
@@ -50,7 +50,8 @@ pub(super) struct Link<'a> {
     pub(super) is_known: bool,
 }
 
-/// A statement that moves to another person, along with all records that make it.
+/// A reassignment to another person of a statement (one distinct set of person attributes), along with all source records that
+/// give it.
 pub(super) struct Move<'a> {
     pub(super) statement: Arc<Statement>,
     /// The statement's person before the batch.

@@ -28,8 +28,9 @@ pub struct ClearedNumber {
     pub lost: Vec<String>,
 }
 
-/// Returns the ID of the "number emptied" review task for a stored record, or `None` if its number could not identify anyone.
-/// The birth date is ignored, because it may have been corrected along with the number.
+/// Returns the ID of the review task raised when the source record `record`, with the `stored` attributes, loses its resident
+/// ID number. Returns `None` if that number could not identify anyone. The birth date is ignored, because it may have been
+/// corrected along with the number.
 pub(super) fn cleared_review_id(context: &MatchContext, record: &str, stored: &Statement) -> Option<String> {
     let hash = stored.number.as_ref().map(|number| number.hash.clone()).or_else(|| {
         let (text, class) = number::classify(stored.attributes.number.as_deref()?, None, stored.attributes.name.as_deref());
@@ -39,7 +40,8 @@ pub(super) fn cleared_review_id(context: &MatchContext, record: &str, stored: &S
 }
 
 impl StoreIndex {
-    /// Raises one review task for each mention whose stored record has one of the dropped ID numbers. Idempotent.
+    /// Stores an identity review task for each mention of a person whose stored record has a resident ID number that the
+    /// source's new version dropped, unless the number was known to be someone else's. Idempotent.
     pub(super) async fn review_cleared_numbers(&self, mentions: &[ClearedNumber]) -> Result<(), Error> {
         let mut tx = self.store.begin().await?;
         repository::lock_decisions(&mut tx).await?;
@@ -86,8 +88,8 @@ impl StoreIndex {
     }
 }
 
-/// Returns the stored attributes without the ID number. Birth date and sex come from the new version, because adapters derive
-/// them from the number.
+/// Returns a person's `stored` attributes without the resident ID number. Birth date and sex come from `current`, the record's
+/// new version, because adapters derive them from the number.
 fn without_number(stored: &RawAttributes, current: &RawAttributes) -> RawAttributes {
     RawAttributes { number: None, birth_date: current.birth_date.clone(), sex: current.sex.clone(), ..stored.clone() }
 }

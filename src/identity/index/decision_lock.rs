@@ -9,10 +9,11 @@ pub(super) const CLOCK_SKEW_MS: i64 = 60_000;
 /// Tolerated backward step of the clock, in milliseconds, while merges and splits are unpublished.
 const MAX_CLOCK_STEP_BACK_MS: i64 = 2 * 86_400_000;
 
-/// Returns the timestamp for a new merge or split, in Unix milliseconds.
+/// Returns the timestamp for a new merge or split of persons, in Unix milliseconds.
 ///
-/// Changes are published in timestamp order, so it is later than all earlier ones. That holds if clocks differ by up to
-/// [`CLOCK_SKEW_MS`], and for unpublished changes also after the clock steps back by up to [`MAX_CLOCK_STEP_BACK_MS`].
+/// Merges and splits are published in timestamp order, so the result is later than all earlier timestamps. That holds if clocks
+/// differ by up to [`CLOCK_SKEW_MS`], and for unpublished changes also after the clock steps back by up to
+/// [`MAX_CLOCK_STEP_BACK_MS`].
 pub(super) async fn next_timestamp(tx: &mut Tx) -> Result<i64, Error> {
     // Ignore timestamps further in the future, so that one wrong clock does not shift all later times.
     let now = clock::millis();

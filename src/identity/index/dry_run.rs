@@ -19,7 +19,8 @@ pub struct DryRunResult {
     pub reviews: Vec<ReviewTask>,
 }
 
-/// Links records that were read with `rules`, using `store` as a scratch database.
+/// Feeds the person records `raws`, which were read with `rules`, in order through a person index in the scratch database
+/// `store`, as a running hub would. Returns each record's final person and the open review tasks.
 ///
 /// # Errors
 /// The database failed, or already holds a hub's index.
@@ -40,14 +41,15 @@ async fn link(index: &StoreIndex, rules: &Rules, raws: &[RawRecord]) -> Result<D
     Ok(DryRunResult { persons, reviews })
 }
 
-/// Derives the index keys from the file's contents. The result is reproducible, and a leftover database can be decrypted only
-/// by someone who has the file.
+/// Derives the person index's HMAC and encryption keys for a dry run from the input records. The result is reproducible, and a
+/// leftover database can be decrypted only by someone who has the input file.
 fn keys(raws: &[RawRecord]) -> IdentityKeys {
     let digest = raws.iter().fold([0; 32], |previous, raw| sha256(&framed(&previous, raw.texts.iter().flatten())));
     IdentityKeys::new(digest, sha256(&digest))
 }
 
-/// Builds the query for a record. Its position is the reference, because its ID may be a person's ID number.
+/// Builds the person index query for the input record at `position` of a dry run. The position serves as the source system's
+/// reference, because the record's own ID may be a resident ID number.
 fn query(rules: &Rules, raw: &RawRecord, position: usize) -> PersonQuery {
     let text = |name: &str| raw.texts[rules.fields.iter().position(|field| field.name == name)?].clone();
     PersonQuery {

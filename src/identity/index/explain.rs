@@ -12,8 +12,8 @@ const FIELDS: [(&str, &str); 6] = [
     ("phone", "telephone"),
 ];
 
-/// Builds the explanation of a review task: one sentence for the reason, then the same, similar and different fields. It
-/// contains no personal values.
+/// Builds the plain-English explanation of an identity review task: one sentence for `reason`, then the same, similar and
+/// different fields. It contains no personal values.
 ///
 /// Each item of `fields` is a field name, its similarity level, and whether it supports a match.
 pub fn explain_review<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &'a str, bool)>) -> String {

@@ -24,16 +24,17 @@ pub(super) struct PartialResolutions {
 }
 
 impl PartialResolutions {
-    /// Returns the queries that are still unresolved.
+    /// Returns the person queries of this batch that have no person assigned yet.
     pub(super) fn unresolved(&self) -> Vec<&NormalisedQuery> {
         unresolved_queries(&self.queries, &self.found)
     }
 
-    /// Resolves the queries of replayed events to the person under whom the event and its record are filed.
+    /// Completes the unresolved queries. A query from a replayed event gets the person under whom that event and its record are
+    /// stored, because the record may have been corrected since, and a fresh match would send its old ID number to the current
+    /// holder.
     ///
-    /// The record may have been corrected since, and a fresh match would send its old ID number to the current holder. `matched`
-    /// has the fresh results for the unresolved queries. They apply to all other events, and supply the remarks that no record
-    /// stores.
+    /// `matched` has the fresh results for the unresolved queries, in order. They apply to all other events, and supply the
+    /// remarks that no record stores.
     pub(super) async fn resolve_replayed(&mut self, store: &Store, matched: Vec<Resolution>) -> Result<(), Error> {
         let stored = &self.stored;
         let filed = |query: &NormalisedQuery| query.ids().map(|id| stored.by_reference.get_key_value(id));
@@ -67,7 +68,8 @@ impl PartialResolutions {
         Ok(())
     }
 
-    /// Returns all resolutions in query order, filling the unresolved positions from `rest`.
+    /// Returns the person resolutions of the whole batch in query order. `rest` supplies, in order, the results for the queries
+    /// that were still unresolved.
     pub(super) fn into_resolutions(self, rest: Vec<Resolution>) -> Vec<Resolution> {
         let mut rest = rest.into_iter();
         self.found.into_iter().filter_map(|found| found.or_else(|| rest.next())).collect()
@@ -102,8 +104,8 @@ fn unresolved_queries<'a>(normalised: &'a [NormalisedQuery], found: &[Option<Res
     normalised.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(normalised, _)| normalised).collect()
 }
 
-/// If any version of a record in the batch is unresolved, marks all its versions as unresolved so that they are decided in
-/// order.
+/// If any query about a source record is unresolved (`None` in `found`), clears the results of all queries with the same source
+/// reference, so that the record's versions are decided in order.
 fn unresolve_related(normalised: &[NormalisedQuery], found: &mut [Option<Resolution>]) {
     let unresolved: FxHashSet<&str> =
         unresolved_queries(normalised, found).into_iter().map(|normalised| normalised.reference_id.as_str()).collect();
@@ -114,7 +116,8 @@ fn unresolve_related(normalised: &[NormalisedQuery], found: &mut [Option<Resolut
     }
 }
 
-/// Returns the resolution of a query whose stored record already contains all its attributes.
+/// Returns the stored person of a query whose source record is already stored with all the query's attributes. Returns `None`
+/// if the record is new or changed, and so needs matching.
 fn stored_resolution(stored: &StoredRecords, query: &NormalisedQuery) -> Option<Resolution> {
     let mut filed = query.ids().into_iter().filter_map(|id| stored.by_reference.get_key_value(id));
     let (id, entry) =

@@ -19,8 +19,8 @@ const SUFFIX_LEN: usize = 4;
 /// person does not block indexing and is retried by every process.
 const UNDECRYPTABLE: &str = "shut";
 
-/// Returns all current and retired keys of a person, for callers that have a database but no index. An unknown key returns
-/// only itself.
+/// Returns the current person key of the person `key` and all keys retired by merges, for callers that have a database but no
+/// person index. An unknown key returns only itself.
 ///
 /// # Errors
 /// The database failed.
@@ -30,8 +30,8 @@ pub async fn all_keys(store: &Store, key: &str) -> Result<BTreeSet<String>, Erro
 }
 
 impl StoreIndex {
-    /// Adds the next changed persons to the name index. Returns false when the index is up to date. The hub runs this in the
-    /// background.
+    /// Adds up to `STEP` changed persons to the index for searching by name and the end of the resident ID number. Returns true
+    /// if more may remain, and false when it is up to date. The hub runs this in the background.
     ///
     /// # Errors
     /// The database failed.
@@ -60,7 +60,8 @@ impl StoreIndex {
         Ok(i64::try_from(rows.len()).is_ok_and(|rows| rows == STEP))
     }
 
-    /// Returns the name index hash of a person. Empty for an inactive person.
+    /// Returns the keyed hash under which the name search finds a person. It is empty if the person is inactive or lacks a name
+    /// or ID number, and `UNDECRYPTABLE` if the profile cannot be decrypted.
     fn hash_of(&self, person: &repository::SearchablePerson) -> String {
         if !person.is_active() {
             return String::new();
@@ -70,7 +71,8 @@ impl StoreIndex {
         self.name_hash(value("name"), value("id_number"))
     }
 
-    /// Returns the keyed hash of a name and the last characters of an ID number. Empty if either is missing.
+    /// Returns the name search's keyed hash of a name and the last four characters of a resident ID number. It is empty if the
+    /// name is empty or the number is shorter than that.
     fn name_hash(&self, name: &str, number: &str) -> String {
         let (name, number) = (comparison_form(name), compact_upper(number, number.len()));
         let last: String = number.chars().skip(number.chars().count().saturating_sub(SUFFIX_LEN)).collect();
@@ -80,7 +82,7 @@ impl StoreIndex {
         hex::encode(&self.context.keys.hash(b"find", &[&name, &last])[..16])
     }
 
-    /// Returns the person who holds an ID number.
+    /// Returns the key of the person who holds a resident ID number, or `None` if nobody does or the number is a placeholder.
     ///
     /// # Errors
     /// The database failed.
@@ -98,8 +100,8 @@ impl StoreIndex {
             .map(|bearer| bearer.key.into()))
     }
 
-    /// Returns the holder of an ID number, but only if a version of one of their records has this name. The caller must know
-    /// both.
+    /// Returns the key of the person who holds a resident ID number, but only if a current or earlier version of one of their
+    /// records has this name. Whoever looks a person up must thus know both name and number.
     ///
     /// # Errors
     /// The database failed.
@@ -113,7 +115,7 @@ impl StoreIndex {
         Ok((known && !wanted.is_empty()).then_some(key))
     }
 
-    /// Returns all retired keys of a person, followed by the current key.
+    /// Returns all person keys that identify the same person as `key`: those retired by merges, followed by the current key.
     ///
     /// # Errors
     /// The database failed.
@@ -127,8 +129,8 @@ impl StoreIndex {
     /// county.
     pub const MAX_NAMESAKES: i64 = 1_000;
 
-    /// Returns the persons with this name whose ID number ends in `last`. Indexes recent changes first, so that an officer
-    /// who has just seen a record finds its person.
+    /// Returns the keys of the persons with this name whose resident ID number ends in the four characters `last`. Indexes
+    /// recent changes first, so that an officer who has just seen a record finds its person.
     ///
     /// # Errors
     /// The database failed.
@@ -141,8 +143,8 @@ impl StoreIndex {
         repository::keys_by_name_hash(&self.store, &hash, Self::MAX_NAMESAKES).await
     }
 
-    /// Returns masked names for display in lists, by requested key. The name is empty if the person's profile cannot be
-    /// decrypted.
+    /// Returns a map from each person key in `keys` to that person's masked name, for display in lists. Unknown and unnamed
+    /// persons are omitted. The name is empty if the person's profile cannot be decrypted.
     ///
     /// # Errors
     /// The database failed.

@@ -38,8 +38,8 @@ pub(super) struct CandidateValues<'a> {
     pub(super) doubted: bool,
 }
 
-/// Builds the golden record. For each field it prefers the most reliable value, then the source with the best rank for that
-/// field, then the latest value.
+/// Builds a person's golden record, the best value of each field among the person's source records (`candidates`). It prefers
+/// the most reliable value, then the source system with the best rank for that field, then the latest value.
 pub(super) fn golden(rules: &Rules, candidates: &[CandidateValues<'_>]) -> GoldenRecord {
     let mut golden = GoldenRecord::default();
     for field in RawAttributes::FIELDS {
@@ -64,7 +64,8 @@ pub(super) fn golden(rules: &Rules, candidates: &[CandidateValues<'_>]) -> Golde
     golden
 }
 
-/// Rates how unreliable a value is, regardless of its source. 0 is the most reliable.
+/// Rates how unreliable a person attribute's parsed value is, regardless of its source: from 0, the most reliable, to 6 for
+/// `None`, which stands for a placeholder value.
 fn unreliability(value: Option<&Value>) -> u8 {
     match value {
         Some(Value::Name(name)) if !name.kin.is_own() || name.is_surname() => 2,
@@ -88,8 +89,8 @@ pub(super) fn seal(keys: &IdentityKeys, golden: &GoldenRecord) -> Result<String,
     keys.seal(PROFILE, &serde_json::to_string(golden).unwrap_or_default())
 }
 
-/// Decrypts a golden record. A profile of format 1 may have another shape, and reads as empty until the person's
-/// next update.
+/// Decrypts a person's golden record (the best known value of each field). One stored in data format 1 may have another shape,
+/// and reads as empty until the person's next update.
 pub(super) fn open(keys: &IdentityKeys, sealed: &str) -> Result<GoldenRecord, Error> {
     Ok(serde_json::from_str(&keys.open(PROFILE, sealed)?).unwrap_or_default())
 }

@@ -36,7 +36,8 @@ pub struct Family {
 /// Identifies a family by its source system and that system's own ID for it.
 pub type FamilyRef = (System, String);
 
-/// Stores family descriptions and returns the household key of each.
+/// Stores source systems' descriptions of families, matching each to an existing or new household by shared members. Returns
+/// the household key of each family, in order.
 pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Family]) -> Result<Vec<String>, Error> {
     if families.is_empty() {
         return Ok(Vec::new());
@@ -53,7 +54,8 @@ pub(super) async fn observe(store: &Store, keys: &IdentityKeys, families: &[Fami
     Ok(found)
 }
 
-/// Looks up the household keys of families that were stored earlier. Writes nothing.
+/// Looks up the household key of each family, given by source system and that system's family ID. The key is `None` for a
+/// family that was never stored. Writes nothing.
 pub(super) async fn look_up_keys(
     store: &Store,
     keys: &IdentityKeys,

@@ -40,12 +40,13 @@ pub const PURPOSES: [&str; 4] =
     [super::match_context::NUMBER, super::match_context::STATEMENT_PURPOSE, super::golden::PROFILE, CHECK];
 
 impl IdentityKeys {
-    /// Creates the keys from raw bytes. Both must be random and kept for the life of the index.
+    /// Creates the person index's HMAC and AES keys from raw bytes. Both must be random and kept for the life of the index.
     pub fn new(hmac: [u8; 32], aes: [u8; 32]) -> Self {
         Self { hmac: Mac::new(&hmac), aes: Cipher::new(&aes), previous: None, digest: String::new() }
     }
 
-    /// Derives the index keys from the hub's keys.
+    /// Derives the person index's HMAC and encryption keys from the hub's keys, including the previous encryption key during a
+    /// rotation.
     pub fn of(keys: &Keys) -> Self {
         let previous = keys.previous.as_ref().map(|previous| Cipher::new(&previous.aes));
         Self { previous, digest: db::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
@@ -61,33 +62,38 @@ impl IdentityKeys {
         self.open(super::match_context::NUMBER, sealed).ok()
     }
 
-    /// Decrypts a person's golden record and returns the name in it.
+    /// Decrypts `profile`, a person's golden record (the best known value of each field), and returns the name in it. Returns
+    /// `None` if decryption fails or there is no name.
     pub fn name(&self, profile: &str) -> Option<String> {
         super::golden::open(self, profile).ok()?.0.remove("name").map(|surviving| surviving.value)
     }
 
-    /// Returns a source record's ID: the keyed hash of its system and reference.
+    /// Returns the ID of a source record in the person index: the hex keyed hash of the source system and `reference`, that
+    /// system's own ID for the person.
     pub(super) fn reference_id(&self, system: &str, reference: &str) -> String {
         hexed(self.hash(b"reference", &[system, reference]))
     }
 
-    /// Returns the ID of a source record whose reference is shared by several persons: the keyed hash of system, reference
-    /// and name.
+    /// Returns the person index ID of a source record whose `reference` (the source system's own ID, such as an account) is
+    /// shared by several persons: the hex keyed hash of system, reference and name.
     pub(super) fn named_id(&self, system: &str, reference: &str, name: &str) -> String {
         hexed(self.hash(b"reference", &[system, reference, &text::nfkc(name)]))
     }
 
-    /// Keyed hash over a purpose and parts; each part is preceded by its length so that parts cannot run together.
+    /// Returns the HMAC-SHA-256 of `purpose`, a domain separation label, and `parts`. Each part is preceded by its length, so
+    /// that parts cannot run together.
     pub(super) fn hash(&self, purpose: &[u8], parts: &[&str]) -> [u8; 32] {
         self.hmac.of(&framed(purpose, parts))
     }
 
-    /// Encrypts under a fresh random nonce; `purpose` is authenticated, so that a number cannot pass for a profile.
+    /// Encrypts `plain` with AES-256-GCM under a fresh random nonce. `purpose` is authenticated too, so that an encrypted ID
+    /// number cannot pass for an encrypted profile.
     pub(super) fn seal(&self, purpose: &str, plain: &str) -> Result<String, db::Error> {
         self.aes.seal(purpose.as_bytes(), plain.as_bytes()).ok_or_else(|| wrong_key("encrypted"))
     }
 
-    /// Checks that these keys can decrypt the check values in the database, if there are any. Read-only.
+    /// Checks that these are the database's encryption keys, by decrypting the test values stored there for that purpose, if
+    /// any. Writes nothing.
     ///
     /// # Errors
     /// The keys do not match, or the database failed.
@@ -104,8 +110,8 @@ impl IdentityKeys {
         Ok(())
     }
 
-    /// Polls the database and returns an error once a key rotation has finished without this process, because it was stalled
-    /// or disconnected. Nobody could decrypt what it writes after that.
+    /// Polls the database until an encryption key rotation has finished without this process, because it was stalled or
+    /// disconnected, and then returns the error to report. Nobody could decrypt what the process writes after that.
     pub async fn until_discarded(&self, store: &db::Store) -> Fault {
         loop {
             tokio::time::sleep(KEY_CHECK_INTERVAL).await;
@@ -123,10 +129,11 @@ impl IdentityKeys {
         self.previous.is_some()
     }
 
-    /// Records the start of a key rotation. Call it before encrypting anything with the new keys.
+    /// Marks the start of an encryption key rotation in the database, by storing a test value encrypted with the new key. Call
+    /// it before encrypting anything else with the new keys.
     ///
-    /// The original check value is re-encrypted last. Until then the database, and any backup of it, accepts only a key file
-    /// with both keys.
+    /// The original test value is re-encrypted last. Until then the database, and any backup of it, accepts only a key file
+    /// with both the old and the new keys.
     ///
     /// # Errors
     /// The keys do not match, or the database failed.

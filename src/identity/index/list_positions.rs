@@ -18,7 +18,7 @@ use db::{Error, Store};
 /// Maximum number of members in a household.
 const MAX_MEMBERS: usize = 20;
 
-/// The stored statements by record ID.
+/// The person attributes stored for each source record, by record ID.
 type StatementsByRecord = FxHashMap<String, Arc<Statement>>;
 
 /// One mention of a member.
@@ -40,8 +40,8 @@ struct MemberList<'a> {
     ids: Vec<String>,
 }
 
-/// Finds the queries whose member is filed under a different list position. Returns each one's batch index, and the query
-/// normalised with the filed position.
+/// Finds the queries about household members who are stored under a different position of their member list, because the source
+/// reordered it. Returns each such query's index in `batch`, and the query normalised with the stored position.
 pub(super) async fn filed_positions(
     store: &Store,
     context: &MatchContext,
@@ -65,7 +65,8 @@ pub(super) async fn filed_positions(
     Ok(repositioned)
 }
 
-/// Returns the member lists in which someone is not filed at their current position.
+/// Groups the batch's queries into household member lists, and returns the lists in which some member's name is not stored at
+/// that member's current position.
 fn changed<'a>(
     context: &MatchContext,
     batch: &'a [PersonQuery],
@@ -89,8 +90,8 @@ fn changed<'a>(
     lists
 }
 
-/// Splits a member reference such as `household:F1#/members/2/person_key` into prefix and position. Other lists are ignored,
-/// because unrelated persons may share a name.
+/// Splits a household member's reference, such as `household:F1#/members/2/person_key`, into its prefix and list position.
+/// Returns `None` for any other kind of list, because unrelated persons there may share a name.
 fn split_reference(reference: &str) -> Option<(&str, usize)> {
     let (path, position) = reference.strip_suffix("/person_key")?.rsplit_once('/')?;
     (path.starts_with("household:") && path.ends_with("#/members")).then_some((path, position.parse().ok()?))
@@ -101,7 +102,8 @@ impl MemberList<'_> {
         format!("{}/{position}/person_key", self.path)
     }
 
-    /// Returns, for each occupied position, the record IDs that this list's members would have as its later occupants.
+    /// Returns the (position, record ID) pairs under which this list's members may be stored: for each position that already
+    /// has a record in `statements`, the ID derived from that position and each member's name.
     fn named(&self, context: &MatchContext, statements: &StatementsByRecord) -> Vec<(usize, String)> {
         let mut named = Vec::new();
         for position in (0..MAX_MEMBERS).filter(|position| statements.contains_key(&self.ids[*position])) {
@@ -112,8 +114,8 @@ impl MemberList<'_> {
         named
     }
 
-    /// Returns the batch index and filed position of each member who has moved. The name must occur once in the list and be
-    /// filed at only that position.
+    /// Returns the query's index in the batch and the stored list position of each household member who now appears at another
+    /// position. The member's name must occur once in the list and be stored at only that position.
     fn moved(&self, context: &MatchContext, statements: &StatementsByRecord) -> Vec<(usize, usize)> {
         let ids = self.ids.iter().cloned().enumerate().chain(self.named(context, statements));
         let mut filed: Vec<(usize, Arc<Statement>)> =
@@ -142,8 +144,9 @@ impl MemberList<'_> {
     }
 }
 
-/// Returns whether two statements with the same name are about the same member. Descriptions such as 新生儿 or 王丽之子 do not
-/// count, because the next baby has them too. If both give an ID number, the number decides instead.
+/// Returns whether two same-name sets of person attributes, `before` and `now`, describe the same household member: the name is
+/// a real name and no field conflicts. Descriptions such as 新生儿 (newborn) or 王丽之子 do not count, because the next baby has them
+/// too. Returns false if both give an ID number, which then decides.
 fn fits(before: &Statement, now: &Statement) -> bool {
     let is_real_name =
         |value: &Value| matches!(value, Value::Name(name) if name.kin.is_own() && !name.is_partial() && !name.is_surname());

@@ -41,7 +41,9 @@ const MAX_CANDIDATES: usize = 8;
 /// two ID numbers need more in common to be one citizen's, such as a home or more of the name.
 const SAME_BIRTH_DATE_KEYS: u32 = 3;
 
-/// Builds a batch with all persons that its queries may refer to.
+/// Builds the working state for matching a batch of person queries, by loading every person they may refer to: those of their
+/// stored records, holders of their ID numbers, and similar candidates. Also loads the reviewers' earlier decisions about those
+/// persons.
 pub(super) async fn load<'a>(
     tx: &mut Tx,
     context: &'a MatchContext,
@@ -92,7 +94,8 @@ pub(super) async fn load<'a>(
     Ok(batch)
 }
 
-/// Loads the surnames already seen with the ID numbers that the batch's records give but do not own.
+/// Loads into `batch` the surnames already seen with the resident ID numbers that its records give but do not own, to detect
+/// numbers that many persons share.
 async fn load_surnames(tx: &mut Tx, batch: &mut Batch<'_>, statements: &[Arc<Statement>]) -> Result<(), Error> {
     let numbers = batch.track_unowned_numbers(statements.iter().map(|statement| &**statement));
     if !numbers.is_empty() {
@@ -103,7 +106,8 @@ async fn load_surnames(tx: &mut Tx, batch: &mut Batch<'_>, statements: &[Arc<Sta
     Ok(())
 }
 
-/// Returns the distinct statements of the queries. For a stored record, the statement combines its stored and new attributes.
+/// Returns the distinct sets of person attributes (statements) to find candidates for in a batch of queries. For a record that
+/// is already stored, the set combines its stored and new attributes.
 fn distinct_statements(
     context: &MatchContext,
     queries: &[(&NormalisedQuery, Arc<Statement>)],
@@ -125,8 +129,9 @@ fn distinct_statements(
     distinct.into_values().collect()
 }
 
-/// Returns the holders' own statements for ID numbers that the batch gives under another name. Without the number, a holder
-/// may match someone else.
+/// For each resident ID number that `statements` (incoming records' attributes) give under a name other than its holder's,
+/// returns the holder's best record attributes with that number. If the holder loses the number, those attributes may match
+/// someone else.
 fn disputed(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> Vec<Arc<Statement>> {
     let holder_statement = |statement: &Arc<Statement>| {
         let (number, (name, _)) = statement.number.as_ref().zip(statement.name)?;
@@ -136,11 +141,12 @@ fn disputed(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTreeMa
     statements.iter().filter_map(holder_statement).collect()
 }
 
-/// Returns the candidates who share the most blocking keys with each statement.
+/// Returns the positions, in the in-memory person index, of the candidates who share the most blocking keys with each of
+/// `statements` (incoming records' attributes), at most `MAX_CANDIDATES` each.
 ///
 /// In a province, everyone shares a birth month or a syllable with a dozen others. If both sides have their own strong ID
 /// numbers, the engine does not compare them, so they are not loaded. Namesakes are loaded if either has a record without a
-/// number, which may have been linked to the wrong one.
+/// number, which may have been matched to the wrong person.
 fn neighbours(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u32> {
     let undisputed = undisputed(index, statements, states);
     let (mut persons, mut ranking) = (BTreeSet::new(), Ranking::default());
@@ -161,15 +167,16 @@ fn neighbours(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTree
     persons
 }
 
-/// Returns the terms of the valid ID numbers ending in 000 that the statements or loaded persons give.
+/// Returns the matching engine's terms (hashed values) for the valid resident ID numbers ending in 000 that the incoming
+/// records' `statements` or the loaded persons' `states` give.
 fn zero_numbers(rules: &Rules, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u64> {
     let stated = statements.iter().filter_map(|statement| linkable_number(rules, &*statement.record));
     let loaded = states.values().filter_map(|state| linkable_number(rules, &*state.profile));
     stated.chain(loaded).map(|number| number.term()).collect()
 }
 
-/// Returns a predicate for undisputed ID number hashes: all statements give the number under one name, which is also its
-/// holder's. Under another name it may be a relative's.
+/// Returns a predicate that says whether a resident ID number's hash is undisputed: all `statements` (incoming records'
+/// attributes) give the number under one name, which is also its holder's. Under another name the number may be a relative's.
 fn undisputed<'s>(
     index: &MemoryIndex,
     statements: &'s [Arc<Statement>],
@@ -184,7 +191,9 @@ fn undisputed<'s>(
     move |number| names.get(number).is_some_and(Option::is_some)
 }
 
-/// Indexes the blocking keys and ID numbers of the loaded persons in the batch.
+/// Registers the loaded persons in `batch` under their ID numbers, and under the blocking keys they share with `statements`
+/// (incoming records' attributes). `at` maps a position in the in-memory person index to the person's index in the batch, if
+/// loaded.
 fn index_loaded_persons(
     batch: &mut Batch<'_>,
     index: &MemoryIndex,
@@ -204,7 +213,8 @@ fn index_loaded_persons(
     }
 }
 
-/// Parses the space-separated remarks of a link. Unknown remarks are dropped.
+/// Parses the space-separated data quality remarks stored with a source record's assignment to a person. Unknown remarks are
+/// dropped.
 pub(super) fn remarks(text: &str) -> impl Iterator<Item = &'static str> + '_ {
     text.split(' ').filter_map(|word| remark::ALL.into_iter().find(|known| *known == word))
 }

@@ -115,32 +115,36 @@ pub struct Resolution {
 /// The interface of the person index. Results are in the order of the queries.
 #[async_trait]
 pub trait PersonIndex: Send + Sync {
-    /// Finds or creates the person of each query. Every returned key is committed.
+    /// Returns the province-wide person key for each query (one mention of a person in a record), creating a person if nobody
+    /// matches. Every returned key is committed to the database.
     ///
     /// # Errors
     /// The database failed, or the batch hit too many write conflicts. Nothing was stored, and the batch can be retried.
     async fn resolve(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, db::Error>;
 
-    /// Returns the current persons of records that were resolved before. Their attributes are not treated as updates, so a
-    /// process that only does this needs no in-memory index.
+    /// Returns the current person key for each mention of a person whose record was already resolved, as when events are
+    /// replayed. The queries' attributes are not treated as updates, so a process that only does this needs no in-memory index.
     ///
     /// # Errors
     /// See [`PersonIndex::resolve`].
     async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, db::Error>;
 
-    /// Opens a review task for each mention whose record was linked by an ID number that its source has since cleared.
+    /// Opens an identity review task for each mention whose record was matched to its person by a resident ID number that the
+    /// source system has since cleared.
     ///
     /// # Errors
     /// The database failed. The call can be retried.
     async fn emptied(&self, mentions: &[ClearedNumber]) -> Result<(), db::Error>;
 
-    /// Stores family descriptions and returns the household key of each.
+    /// Stores source systems' descriptions of families, and returns for each the key of its household, which identifies the
+    /// same family across systems.
     ///
     /// # Errors
     /// The database failed. The call can be retried.
     async fn households(&self, families: &[Family]) -> Result<Vec<String>, db::Error>;
 
-    /// Looks up the household keys of families that were stored earlier. Writes nothing.
+    /// Looks up the household key of each family, given by source system and that system's family ID. The key is `None` for a
+    /// family that was never stored. Writes nothing.
     ///
     /// # Errors
     /// The database failed.

@@ -47,8 +47,8 @@ const AMOUNT_AFFECTING_FIELDS: [&[&str]; 6] = [
 /// Other fields whose omission selects a default, such as the first settlement, today's date or the full amount.
 const DEFAULTED_FIELDS: [&str; 8] = ["id_number", "seq", "date", "first", "amount", "total", "in_scope", "aid_pay"];
 
-/// Parses the inner document into the fields of a call. The root is `<request>` with one element per field, and line items
-/// are `<lines><line>`.
+/// Parses the XML `payload` of a SOAP message into the JSON fields of a settlement API call. The root is `<request>` with one
+/// element per field, and line items are `<lines><line>`.
 ///
 /// # Errors
 /// The payload is not such a document, or it exceeds the hub's XML limits.
@@ -87,8 +87,9 @@ fn request(payload: &str) -> Result<Map<String, Value>, Fault> {
     }
 }
 
-/// Converts child elements into fields. An element that is not a single string is skipped, unless skipping it would change
-/// the result. In that case it is passed on as a list for the settlement API to validate.
+/// Converts the children of an XML element into settlement API fields. A child that is not a single string is skipped, unless
+/// omitting it would change an amount or select a default. Such a child is passed on as a list for the settlement API to
+/// validate.
 fn fields(element: &Map<String, Value>) -> Map<String, Value> {
     let mut fields = Map::new();
     for (name, value) in element.iter().filter(|(name, _)| !name.starts_with('@')) {
@@ -147,7 +148,8 @@ fn text_is_misleading(element: &Value, text: &str) -> bool {
     })
 }
 
-/// Extracts the value of an element that is repeated, has child elements, or has its value in an attribute.
+/// Extracts the nonzero values of an XML element that is repeated, has child elements, or has its value in an attribute.
+/// Returns them as a list, or `None` if there are none. Repeats that agree become one value, except for payments.
 fn complex_value(name: &str, value: &Value) -> Option<Value> {
     let found = figures(value);
     // Repeated payment elements may be separate payments, so they are never merged.
@@ -155,8 +157,8 @@ fn complex_value(name: &str, value: &Value) -> Option<Value> {
     if is_repeat { found.into_iter().reduce(merge_values) } else { (!found.is_empty()).then_some(Value::Array(found)) }
 }
 
-/// Merges two values of the same field. Returns one value if they agree or the other is empty or zero, and a list of both if
-/// they conflict.
+/// Merges two values given for the same field. Returns a single value if they are the same amount, date or text, or if one is
+/// empty or zero. Returns a list of both if they conflict.
 fn merge_values(one: Value, other: Value) -> Value {
     let agree = one.as_str().zip(other.as_str()).is_some_and(|(one, other)| match (money::yuan(one), money::yuan(other)) {
         (Ok(one), Ok(other)) => one == other,

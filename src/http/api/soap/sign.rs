@@ -22,8 +22,9 @@ use settlement::{
 /// Maximum clock skew between a hospital and the hub, in seconds.
 const MAX_CLOCK_SKEW_SECS: u64 = 300;
 
-/// Authenticates a request and returns the caller. The MAC is checked first, so that a caller without the secret learns
-/// nothing about the other checks.
+/// Authenticates a hospital's SOAP request by its MAC, timestamp, source network, partner agreement and client certificate, and
+/// returns the calling institution. The MAC is checked first, so that a caller without the secret learns nothing about the
+/// other checks.
 pub(super) async fn authenticate(
     api: &Api,
     request: &SoapRequest,

@@ -117,8 +117,8 @@ async fn handle<T: Serialize + DeserializeOwned>(
     Ok(Reply::new(if created { StatusCode::CREATED } else { StatusCode::OK }, to_wire(&answer)?))
 }
 
-/// Checks that the caller may still settle for the institution named in a request, before its stored idempotent response is
-/// replayed.
+/// Checks that the caller may still settle for the institution named in the request body `bytes`. Called before the response
+/// stored for a repeated `Idempotency-Key` is replayed.
 pub(super) fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8]) -> Result<(), Problem> {
     may_settle(api, caller.slug())?;
     match resolve_institution(api, caller, &mut parse_body(bytes)?) {
@@ -137,8 +137,8 @@ pub(super) async fn check_not_reversed(api: &Api, stored: &[u8]) -> Result<(), P
     Box::pin(api.settlement.settlements.ensure_not_reversed(key)).await.map_err(to_problem)
 }
 
-/// Checks that a visit is still in the state that the `stored` response reports. A visit can be cancelled and registered again
-/// with the same request body.
+/// Fails with a conflict if the hospital visit in the request body `bytes` is no longer in the state that the `stored`
+/// idempotent response reports. A visit can be cancelled and registered again with the same request body.
 pub(super) async fn check_visit_unchanged(api: &Api, caller: &Caller, bytes: &[u8], stored: &[u8]) -> Result<(), Problem> {
     let stored: Value = serde_json::from_slice(stored).unwrap_or_default();
     let mut fields = parse_body(bytes)?;
@@ -165,8 +165,9 @@ pub(crate) fn may_settle(api: &Api, slug: &str) -> Result<(), Problem> {
     if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not allow settlement")) }
 }
 
-/// Resolves the institution that a request acts for, and removes the `institution` field from `fields`. An institution's key acts
-/// only for that institution. A partner's key acts for any of the partner's `codes`.
+/// Determines which hospital or pharmacy a request acts for, and removes the `institution` field from `fields`. An
+/// institution's key acts only for that institution. A partner's key acts for any of the partner's `codes`, and must name one
+/// if there are several.
 fn resolve_institution(api: &Api, caller: &Caller, fields: &mut Map<String, Value>) -> Result<institution_api::Caller, Problem> {
     let codes = api.hub.agreements.partner(caller.slug()).map_or(&[][..], |partner| &partner.codes);
     let allowed: Vec<&str> = match caller.institution_code() {
@@ -190,7 +191,8 @@ fn resolve_institution(api: &Api, caller: &Caller, fields: &mut Map<String, Valu
     Ok(settlement_caller(api, institution.to_owned(), caller.slug().to_owned()))
 }
 
-/// Builds the settlement caller for an institution, with the daily person limit from its partner file.
+/// Builds the caller identity that the settlement API needs for a hospital or pharmacy, including the partner's limit on
+/// persons looked up per day.
 pub(crate) fn settlement_caller(api: &Api, institution: String, partner: String) -> institution_api::Caller {
     let persons_per_day = api.hub.agreements.partner(&partner).map(model::agreements::partner::Partner::daily_person_limit);
     institution_api::Caller { institution, partner, persons_per_day }
@@ -214,7 +216,8 @@ fn parse_body(bytes: &[u8]) -> Result<Map<String, Value>, Problem> {
     }
 }
 
-/// Parses the query string. Every call accepts `institution`, and the statement listing also accepts `after` and `limit`.
+/// Parses the query string into the fields of a settlement API call. Every call accepts `institution`, and the listing of
+/// clearing statements also accepts `after` and `limit`. Other parameters are rejected.
 fn parameters(call: InstitutionCall, query: Option<&str>) -> Result<Map<String, Value>, Problem> {
     let mut fields = Map::new();
     for (name, value) in url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()) {
@@ -229,8 +232,8 @@ fn parameters(call: InstitutionCall, query: Option<&str>) -> Result<Map<String, 
     Ok(fields)
 }
 
-/// Converts a settlement error into a problem response. An unknown outcome is reported as unavailable, and the client should
-/// query it or retry with the same key.
+/// Converts a settlement error into an RFC 9457 problem response. If it is unknown whether the call took effect, reports the
+/// service as unavailable: the client should query the outcome or retry with the same idempotency key.
 fn to_problem(error: Error) -> Problem {
     let fault = match error {
         Error::Refused(fault) => fault,

@@ -15,7 +15,8 @@ use super::{
 };
 use verification::authorisation::{self, Authorisation, Member};
 
-/// Handles `POST /v1/authorisations`: stores a signed authorisation. The request is idempotent.
+/// Handles `POST /v1/authorisations`: stores a household's signed consent to the verification of its assets. The request is
+/// idempotent.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -40,8 +41,8 @@ fn to_authorisation(request: wire::Authorisation) -> Authorisation {
     Authorisation { no, division, signed_at, valid_to, scope, image_sha256, members: members.into_iter().map(member).collect() }
 }
 
-/// Handles `DELETE /v1/authorisations/{no}`: revokes a household's authorisation. Queries that have not been sent yet will
-/// not be sent.
+/// Handles `DELETE /v1/authorisations/{no}`: revokes a household's consent to asset verification. Queries to banks and other
+/// data providers that have not been sent yet will not be sent.
 pub async fn revoke(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

@@ -25,7 +25,8 @@ use files::json::{Limits, strict};
 use formats::bom;
 use model::{clock, event::Dataset, schema::DatasetSchema};
 
-/// Handles `POST /v1/batches`: registers the manifest of a batch before its file is uploaded.
+/// Handles `POST /v1/batches`: starts a bulk upload of records by storing its manifest (dataset, row count and file digests).
+/// The partner uploads the file in a second request.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -75,7 +76,7 @@ async fn find(api: &Api, caller: &Caller, id: &str) -> Result<Batch, Problem> {
     repository::find_batch(&api.hub.store, &caller.partner, id).await?.ok_or_else(|| NOT_FOUND.into())
 }
 
-/// Handles `GET /v1/batches`: lists the caller's batches, newest first.
+/// Handles `GET /v1/batches`: returns one page of the calling partner's bulk uploads, newest first.
 pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -87,7 +88,7 @@ pub async fn list(
     Ok(Reply::ok(wire::BatchList { batches: rows.iter().map(to_body).collect(), next }))
 }
 
-/// Handles `GET /v1/batches/{id}`: returns the state and validation errors of a batch.
+/// Handles `GET /v1/batches/{id}`: returns the state and validation errors of one of the calling partner's bulk uploads.
 pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -96,8 +97,8 @@ pub async fn show(
     Ok(Reply::ok(to_body(&find(&api, &caller, &id).await?)))
 }
 
-/// Handles `PUT /v1/batches/{id}/file`: validates and stores a JSON Lines file. Uploading the same file again changes
-/// nothing.
+/// Handles `PUT /v1/batches/{id}/file`: checks the JSON Lines file of a bulk upload against its manifest and schema. Stores the
+/// file encrypted if every row is valid, and otherwise stores the row errors. Uploading the same file again changes nothing.
 pub async fn upload(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -129,13 +130,14 @@ pub async fn upload(
     Ok(Reply::ok(to_body(&find(&api, &caller, &id).await?)))
 }
 
-/// Returns the schema that the caller's rows of `dataset` are validated against.
+/// Returns the schema that the caller's uploaded rows of `dataset` are validated against, or `None` if the dataset is unknown.
 fn schema_of<'a>(api: &'a Api, caller: &Caller, dataset: &str) -> Option<&'a DatasetSchema> {
     let is_forwarded = api.hub.agreements.partner(&caller.partner).is_some_and(|partner| partner.sends.contains_key(dataset));
     crate::batch_intake::schema(&api.hub.registry, &Dataset::from(dataset), is_forwarded)
 }
 
-/// Validates the row count and every row. Returns at most `MAX_ERRORS_PER_FILE` row errors.
+/// Validates every row of an uploaded JSON Lines file and returns at most `MAX_ERRORS_PER_FILE` row errors as JSON. Fails if
+/// the row count differs from the manifest.
 fn check(api: &Api, caller: &Caller, manifest: &wire::Manifest, bytes: &[u8]) -> Result<Vec<Value>, Problem> {
     let Some(schema) = schema_of(api, caller, &manifest.dataset) else { return Err(NOT_FOUND.into()) };
     let lines: Vec<&[u8]> = bytes.split(|byte| *byte == b'\n').filter(|line| !line.trim_ascii().is_empty()).collect();

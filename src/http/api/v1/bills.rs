@@ -31,8 +31,8 @@ const LINK_TTL_MS: i64 = 300_000;
 /// Number of leading hex digits of the file's SHA-256 that a link contains.
 const DIGITS: usize = 16;
 
-/// The parameters that determine a bill's content. They are encoded in the download link, because more deliveries can arrive
-/// between the bill request and the download.
+/// The parameters that determine the content of a bill, the CSV list of one day's deliveries to a partner. They are encoded in
+/// the download link, because more deliveries can arrive between the bill request and the download.
 struct Bill<'a> {
     partner: &'a str,
     day: Date,
@@ -52,7 +52,7 @@ struct BillCsv {
     receipts: Receipts,
     max_deliveries: usize,
     open: Option<undelivered::UndeliveredCsv>,
-    /// Number of deliveries read so far. `bytes` and `digests` are running values too.
+    /// Number of deliveries written to the CSV so far. `bytes` and `digests` also cover only the output so far.
     deliveries: usize,
     bytes: usize,
     digests: StreamingDigest,
@@ -112,7 +112,8 @@ impl BillCsv {
     }
 }
 
-/// Handles `GET /v1/bills/{date}`: returns the size and digests of that day's bill, and a signed download link.
+/// Handles `GET /v1/bills/{date}`: returns the size, digests and a signed download link of the bill, the CSV list of that day's
+/// deliveries to the calling partner.
 pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -168,7 +169,8 @@ fn read<'a>(api: &Api, token: &'a str) -> Option<(Bill<'a>, &'a str)> {
     Some((Bill { partner, day: clock::parse_day(date)?, open: open.parse().ok()?, made_at, deliveries }, sha256))
 }
 
-/// Handles `GET /v1/files/{token}`: downloads a bill. The signed token is the only authorization.
+/// Handles `GET /v1/files/{token}`: downloads a bill, the CSV list of one day's deliveries to a partner. The signed token is
+/// the only authorization. Responds 404 if the token is invalid or expired, or the content has changed.
 pub async fn file(State(api): State<Api>, Path(token): Path<String>) -> Result<Response, Problem> {
     let not_found = |reason: &str| Problem::from(NOT_FOUND).detail(format!("{reason}: request the bill again"));
     let (bill, sha256) = read(&api, &token).ok_or_else(|| not_found("the link is invalid or has expired"))?;
@@ -190,8 +192,8 @@ pub async fn file(State(api): State<Api>, Path(token): Path<String>) -> Result<R
     Ok((kind, [(header::CONTENT_LENGTH, lines.bytes.to_string())], body).into_response())
 }
 
-/// Streams a large bill by generating it a second time. If the digest differs from `sha256`, the stream fails before the
-/// announced length, so that the client cannot mistake it for a complete file.
+/// Streams a large delivery bill of `bytes` bytes by generating its CSV a second time. If the digest differs from `sha256`, the
+/// stream fails before the announced length, so that the client cannot mistake it for a complete file.
 fn stream_bill(lines: BillCsv, bytes: usize, sha256: String) -> Body {
     Body::from_stream(try_unfold((lines, sha256), move |(mut lines, sha256)| async move {
         let chunk = lines.read().await.map_err(|_| io::Error::other("the database failed"))?;

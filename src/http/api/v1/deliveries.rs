@@ -16,7 +16,8 @@ use super::{
 use crate::repository::{self, Receipt};
 use redelivery::repository::{ResendSummary, has_resend_before, request_resend, resends_of_delivery};
 
-/// Handles `GET /v1/deliveries`: lists completed deliveries, oldest first, or undelivered ones if `state` is given.
+/// Handles `GET /v1/deliveries`: returns one page of the completed deliveries to the calling partner, oldest first. With the
+/// `state` parameter, lists the undelivered items in that state instead.
 pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -50,7 +51,8 @@ fn unknown() -> Problem {
     Problem::from(NOT_FOUND).detail("no such delivery, or it is so old that only its day's bill lists it")
 }
 
-/// Handles `GET /v1/deliveries/{id}`: returns a delivery with one page of its resend requests.
+/// Handles `GET /v1/deliveries/{id}`: returns a completed or failed delivery to the calling partner, with one page of the
+/// requests to resend it.
 pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -81,7 +83,8 @@ async fn resend_id(store: &db::Store, request: &IdempotentRequest) -> Result<Str
     request.resend_id("rs", |id, before| async move { has_resend_before(store, &id, before).await }).await
 }
 
-/// Handles `POST /v1/deliveries/{id}/resend`: schedules a delivery to be sent again.
+/// Handles `POST /v1/deliveries/{id}/resend`: schedules a completed delivery, a failed delivery or a verification query to be
+/// sent to the calling partner again. Responds with a conflict if the stored copy of a completed delivery has expired.
 pub async fn resend(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

@@ -36,7 +36,8 @@ pub async fn list(
     Ok(Reply::ok(wire::DisasterList { disasters: to_wire(&json!(events))? }))
 }
 
-/// Handles `GET /v1/disasters/{event}`: returns a disaster's totals for one division, filtered by the caller's agreement.
+/// Handles `GET /v1/disasters/{event}`: returns a disaster's reported totals for one administrative division, limited to the
+/// indicators and subdivisions that the caller's data sharing agreement discloses.
 pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -70,8 +71,8 @@ pub async fn show(
     Ok(Reply::ok(to_wire(&response)?))
 }
 
-/// Returns how many digits of a division code the agreement discloses, through its delivered events or the divisions it names.
-/// Returns `None` if the agreement does not disclose `division`.
+/// Returns how many leading digits of administrative division codes the agreement discloses, through its delivered events or
+/// the divisions it names. Returns `None` if `division` is outside the agreement or has more digits than that.
 fn disclosed_digits(agreement: &Agreement, division: &str) -> Option<usize> {
     let named = agreement.divisions.iter().filter(|named| division.starts_with(named.as_str())).map(String::len).max()?;
     let in_field = match agreement.fields.get("division_code") {
@@ -82,7 +83,8 @@ fn disclosed_digits(agreement: &Agreement, division: &str) -> Option<usize> {
     Some(agreement.division_digits.max(in_field).max(named)).filter(|digits| division.len() <= *digits)
 }
 
-/// Removes from the view all data about divisions whose codes are longer than `digits`.
+/// Removes from the JSON view of a disaster all data about administrative divisions whose codes have more than `digits`
+/// significant digits.
 fn retain_divisions(view: &mut Value, digits: usize) {
     if let Some(below) = view["below"].as_array_mut() {
         below.retain(|one| one["division"].as_str().is_some_and(|code| stem(code).len() <= digits));
@@ -95,8 +97,8 @@ fn retain_divisions(view: &mut Value, digits: usize) {
     }
 }
 
-/// Returns the caller's valid, unfiltered agreements on disaster reports. An agreement that covers only some reports does not
-/// permit totals over all of them.
+/// Returns the caller's data sharing agreements on disaster reports that are valid today and have no filter, or fails if there
+/// are none. An agreement that covers only some reports does not permit totals over all of them.
 fn agreements<'a>(api: &'a Api, caller: &Caller) -> Result<Vec<&'a Agreement>, Problem> {
     let all = api.hub.agreements.partner(&caller.partner).map_or(&[][..], |partner| &partner.agreements);
     let in_force = all.iter().filter(|agreement| agreement.dataset == "disaster-report" && agreement.is_valid(clock::today()));
@@ -107,7 +109,8 @@ fn agreements<'a>(api: &'a Api, caller: &Caller) -> Result<Vec<&'a Agreement>, P
     Ok(found)
 }
 
-/// Removes from the view all data about indicators that are not `allowed`.
+/// Removes from the JSON view of a disaster the figures whose indicator code (such as `A03`) is not `allowed`, and the derived
+/// values and warnings that would reveal them.
 fn retain_indicators(view: &mut Value, allowed: &dyn Fn(&str) -> bool) {
     let only = |figures: &mut Value| {
         if let Value::Object(figures) = figures {
@@ -143,7 +146,8 @@ fn retain_indicators(view: &mut Value, allowed: &dyn Fn(&str) -> bool) {
     }
 }
 
-/// Extracts the indicator codes (a letter and two digits) from a message.
+/// Extracts the disaster indicator codes, such as `A03`, from a message. Any three-character word that starts with a capital
+/// counts as a code.
 fn indicators(text: &str) -> impl Iterator<Item = &str> {
     let words = text.split(|character: char| !character.is_ascii_alphanumeric());
     words.filter(|word| word.len() == 3 && word.starts_with(|first: char| first.is_ascii_uppercase()))

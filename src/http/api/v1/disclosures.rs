@@ -15,7 +15,8 @@ use disaster::{pad_division_code, stem};
 use disclosure::{Notice, NoticeItem};
 use model::{china::division, clock};
 
-/// Handles `GET /v1/disclosures`: returns one page of the notices that are on display today.
+/// Handles `GET /v1/disclosures`: returns one page of the public notices about assistance recipients that are on display today,
+/// as a JSON Feed.
 pub async fn list(State(api): State<Api>, RawQuery(query): RawQuery) -> Result<Reply<wire::Feed>, Problem> {
     let params = page::notices(query.as_deref())?;
     let wrong = || Problem::from(PARAMETER).at("/query/division").detail("a division code of 2 to 12 digits");

@@ -37,7 +37,8 @@ impl From<Fault> for Problem {
     }
 }
 
-/// Handles `POST /v1/disputes`: opens a dispute about a delivery or an event.
+/// Handles `POST /v1/disputes`: opens a dispute, a partner's claim that a field of a record it received is wrong. The request
+/// identifies the record by either a delivery ID or an event.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -68,7 +69,8 @@ pub async fn create(
     Ok(Reply::new(status, response))
 }
 
-/// Builds the detailed view of a dispute for its partner. Other receivers are only counted, not named.
+/// Builds the detailed view of a dispute for the partner that opened it, with the reason and the delivery state of the
+/// correction. Other partners that received the disputed record are only counted, not named.
 async fn detail(api: &Api, caller: &Caller, dispute: &Dispute) -> Result<wire::Dispute, Problem> {
     let receivers = list::receivers(&api.hub.store, &dispute.id).await?;
     let done = receivers.iter().filter(|one| matches!(one.state.as_str(), "received" | "waived")).count();
@@ -86,7 +88,8 @@ async fn detail(api: &Api, caller: &Caller, dispute: &Dispute) -> Result<wire::D
     })
 }
 
-/// Builds the summary of a dispute for the partner that opened it.
+/// Builds the API summary of a dispute for the partner that opened it. The disputed record is identified by the event ID and
+/// key as they were delivered to that partner.
 fn summary(api: &Api, dispute: &Dispute) -> wire::Dispute {
     let (source, dataset) = (format!("/systems/{}", dispute.system), dispute.dataset.as_str());
     let scope = Scope::Subject { source: &source, dataset };
@@ -118,7 +121,7 @@ fn moment_of(millis: i64) -> Option<String> {
     if millis == 0 { None } else { format_time(millis) }
 }
 
-/// Handles `GET /v1/disputes`: lists the caller's disputes.
+/// Handles `GET /v1/disputes`: returns one page of the disputes that the calling partner opened about records it received.
 pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

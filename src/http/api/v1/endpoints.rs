@@ -61,7 +61,8 @@ fn default_endpoint(partner: &Partner) -> wire::Endpoint {
     wire::Endpoint { id: DEFAULT_ENDPOINT.to_owned(), kind: kind.to_owned(), url, state: "active".to_owned(), public_keys: keys }
 }
 
-/// Returns the state of a registered endpoint, or `suspended` if the partner file no longer allows its URL.
+/// Returns the state of a webhook that the partner registered. Returns `suspended` if the partner's configuration no longer
+/// allows the URL, or no longer uses a mailbox, the only transport that a registered webhook can replace.
 fn state<'r>(partner: &Partner, endpoint: &'r RegisteredEndpoint) -> &'r str {
     let Partner { endpoint_networks: networks, transport, .. } = partner;
     let is_called =
@@ -83,13 +84,15 @@ fn registered_endpoint(api: &Api, caller: &Caller, endpoint: &RegisteredEndpoint
     })
 }
 
-/// Derives from a signing secret the public key with which the partner verifies webhook signatures.
+/// Derives from an Ed25519 signing secret the public key with which the partner verifies webhook signatures. Returns `None` if
+/// the secret is malformed.
 fn public_key(secret: Vec<u8>) -> Option<String> {
     let secret = String::from_utf8(secret).ok()?;
     Signer::new(Signing::Ed25519, &[SecretString::from(secret)]).ok()?.public_keys().pop()
 }
 
-/// Handles `GET /v1/endpoints`: lists the default endpoint and any registered webhook.
+/// Handles `GET /v1/endpoints`: lists the calling partner's delivery endpoints, which are the default endpoint from its
+/// configuration and any webhook that it registered.
 pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -104,7 +107,8 @@ pub async fn list(
     Ok(Reply::ok(wire::EndpointList { endpoints }))
 }
 
-/// Handles `POST /v1/endpoints`: registers a webhook URL, replacing the previous one.
+/// Handles `POST /v1/endpoints`: registers a webhook URL for the calling partner with a new signing key, replacing any earlier
+/// URL. The partner must use a mailbox, and the URL must be in its allowed networks.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -147,8 +151,8 @@ fn new_secret() -> Result<String, Problem> {
     Ok(format!("whsk_{}", STANDARD.encode(seed)))
 }
 
-/// Handles `POST /v1/endpoints/{id}/rotate`. The first call creates a new signing key, and both keys then sign. The second
-/// call retires the old key.
+/// Handles `POST /v1/endpoints/{id}/rotate`: rotates the key that signs a registered webhook's requests. The first call creates
+/// a new key, and the old and new keys then both sign. The second call retires the old key.
 pub async fn rotate(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -190,19 +194,22 @@ pub async fn remove(
     Ok(NoContent)
 }
 
-/// Returns the time from which the next replay must continue if the range has more than [`MAX_REPLAYED`] deliveries.
+/// Returns the time at which a replay of the partner's deliveries in `from..to` must stop, and the next replay must start, to
+/// respect [`MAX_REPLAYED`]. Returns `None` if one replay covers the range. Times are Unix milliseconds.
 async fn next_replay_start(store: &Store, partner: &str, from: i64, to: i64) -> Result<Option<i64>, db::Error> {
     let Some(last) = nth_copy_time(store, partner, from, to, MAX_REPLAYED - 1).await? else { return Ok(None) };
     let rest = (last.div_euclid(1000) + 1) * 1000;
     Ok(nth_copy_time(store, partner, rest, to, 0).await?.map(|_| rest))
 }
 
-/// Returns whether the range contains deliveries whose stored copies have expired.
+/// Returns whether `partner` has deliveries in `from..to` (Unix milliseconds) that are too old to resend, because their stored
+/// copies have expired.
 async fn has_expired(store: &Store, partner: &str, from: i64, to: i64) -> Result<bool, db::Error> {
     receipt::any(store, partner, from, to.min(clock::millis() - COPY_RETENTION_MS)).await
 }
 
-/// Handles `POST /v1/endpoints/{id}/replay`: resends all deliveries in a time range, oldest first.
+/// Handles `POST /v1/endpoints/{id}/replay`: schedules the calling partner's deliveries in a time range to be sent again,
+/// oldest first. If there are too many for one replay, `next_from` in the response says where to continue.
 pub async fn replay(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

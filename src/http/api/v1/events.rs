@@ -20,7 +20,8 @@ use model::{
 };
 use verification::REVOKED;
 
-/// Handles `GET /v1/events`: returns the mailbox entries after a cursor.
+/// Handles `GET /v1/events`: returns one page of the events in the calling partner's mailbox (its pull queue) after the cursor
+/// `after`. Reading does not acknowledge them.
 pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -38,8 +39,8 @@ pub async fn list(
     Ok(Reply::ok(wire::EventPage { events, next, more: found.more }).header(header::CACHE_CONTROL, "no-store"))
 }
 
-/// Converts a mailbox entry for the response. The event is withheld if it is damaged, its authorisation has ended, or the agreement no
-/// longer covers it.
+/// Converts a mailbox entry into its API form, reduced to what the partner's agreement permits today. An error code replaces
+/// the event if it is damaged, the household's authorisation has ended, or the agreement no longer covers it.
 fn to_body(api: &Api, caller: &Caller, attributes: &Attributes, entry: &MailboxEntry) -> wire::MailboxEntry {
     let withheld = |code: Code, en: &str, zh: &str| wire::MailboxEntry {
         cursor: entry.cursor,
@@ -64,7 +65,8 @@ fn to_body(api: &Api, caller: &Caller, attributes: &Attributes, entry: &MailboxE
     wire::MailboxEntry { cursor: entry.cursor, event, withheld: None }
 }
 
-/// Handles `POST /v1/events/ack`: acknowledges all entries up to a cursor.
+/// Handles `POST /v1/events/ack`: acknowledges all entries of the calling partner's mailbox up to a cursor. Responds with a
+/// conflict if that cursor was never issued.
 pub async fn acknowledge(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

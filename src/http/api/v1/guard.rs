@@ -44,7 +44,8 @@ pub(crate) const GZIP: &[u8] = b"\x1f\x8b";
 /// Rate limit per institution, in requests per second. A provincial hospital settles about one bill a minute.
 const INSTITUTION_RATE: NonZeroU32 = NonZeroU32::MIN.saturating_add(49);
 
-/// Middleware for public routes: requires no signature, but applies the usual response post-processing.
+/// Middleware for public routes: requires no signature, but adds the trace ID, ETag and compression to the response as for
+/// signed routes.
 pub async fn open(request: Request, next: Next) -> Response {
     let (parts, body) = request.into_parts();
     let trace = trace_id(&parts.headers);
@@ -68,7 +69,7 @@ pub async fn signed(State(api): State<Api>, request: Request, next: Next) -> Res
     finish(response, &trace, &method, &headers).await
 }
 
-/// Fallback for an unsupported HTTP method. The framework adds the `Allow` header.
+/// Responds 405 to a request whose path does not support its HTTP method. The framework adds the `Allow` header.
 pub async fn no_method(method: Method, headers: HeaderMap) -> Response {
     finish(Problem::from(METHOD).into_response(), &trace_id(&headers), &method, &headers).await
 }
@@ -92,7 +93,8 @@ fn has_prefix(path: &str) -> bool {
     path.split('/').position(|part| matches!(part, "v1" | "console" | "soap" | "in")).is_some_and(|at| at > 1)
 }
 
-/// Fallback for all other paths in a process that serves only health probes.
+/// Responds 404, with a hint to call another process, to any request other than a health probe in a process that serves only
+/// health probes.
 pub async fn no_role(method: Method, headers: HeaderMap) -> Response {
     let problem =
         Problem::from(NOT_FOUND).detail("this process serves only health probes: call one with the role `api` or `adapters`");
@@ -137,9 +139,9 @@ async fn run(api: &Api, caller: &Caller, trace: &str, mut parts: Parts, bytes: B
     server::cancel_safe::run_to_completion(work).await.unwrap_or_else(|| Problem::from(BROKEN).into_response())
 }
 
-/// Checks that the stored response may still be replayed. The repeat is rejected if an authorisation was revoked, an
-/// agreement ended or narrowed, a record withdrawn, a settlement reversed or a visit cancelled in the meantime. The
-/// handler is never run again, because it would count and audit the request twice.
+/// Checks that the response stored for a repeated `Idempotency-Key` may still be replayed. Fails if since then an authorisation
+/// was revoked, an agreement ended or narrowed, a record withdrawn, a settlement reversed or a visit cancelled. The handler is
+/// never run again, because it would count and audit the request twice.
 async fn check_replay(stored: &StoredResponse, api: &Api, caller: &Caller, path: &str, bytes: &[u8]) -> Result<(), Problem> {
     if !stored.status.is_success() {
         return Ok(());
@@ -156,8 +158,8 @@ async fn check_replay(stored: &StoredResponse, api: &Api, caller: &Caller, path:
     if path == "/v1/aid/settlements" { aid::check_not_reversed(api, &stored.body).await } else { Ok(()) }
 }
 
-/// Reads the body, authenticates the caller, and checks its certificate, rate limit and agreement. Returns the caller and the
-/// body.
+/// Reads the size-limited request body and verifies the request signature. Then checks the caller's TLS client certificate,
+/// rate limit, access to the path, and that its agreement is in force. Returns the caller and the body.
 async fn admit(api: &Api, parts: &mut Parts, body: Body) -> Result<(Caller, Bytes), Problem> {
     let path = parts.extensions.get::<MatchedPath>().map_or_else(String::new, |path| path.as_str().to_owned());
     if !operations::supports_method(&path, parts.method.as_str()) {
@@ -186,7 +188,8 @@ async fn admit(api: &Api, parts: &mut Parts, body: Body) -> Result<(Caller, Byte
     Ok((caller, bytes))
 }
 
-/// Checks the TLS client certificate, if the partner file pins any certificates.
+/// Rejects the request if the caller's partner configuration pins TLS client certificates and the connection presented none of
+/// them.
 fn check_certificate(api: &Api, parts: &Parts, caller: &Caller) -> Result<(), Problem> {
     let partner = api.hub.agreements.partner(caller.slug());
     let shown = parts.extensions.get::<ConnectInfo<Peer>>().and_then(|peer| peer.0.certificate.as_deref());

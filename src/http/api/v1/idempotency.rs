@@ -49,16 +49,18 @@ impl IdempotentRequest {
         Self { partner: partner.to_owned(), key: key.to_owned(), request: hex::encode(hash.finalize()), abandoned_after_ms }
     }
 
-    /// Derives a resource ID from the request, so that a retry creates the same resource. The content is included because the
-    /// key expires long before the resource does.
+    /// Derives a resource ID that starts with `prefix` from the partner, idempotency key and request hash, so that a retry
+    /// creates the same resource. The request hash is included because the idempotency key expires long before the resource
+    /// does.
     pub fn id(&self, prefix: &str) -> String {
         self.id_by(prefix, &self.request)
     }
 
-    /// Derives the ID of a resend order. An order outlives its stored response, and after that response has expired the same
-    /// request gets a new ID.
+    /// Derives the ID under which a request to resend deliveries is stored. A retry within a day gets the same ID. After that
+    /// the stored idempotent response has expired, so the same request gets a new ID.
     ///
-    /// `is_used_before` checks whether an order with the given ID was created before the given time.
+    /// `is_used_before(id, time)` returns whether a resend request with that ID was created before that time, in Unix
+    /// milliseconds.
     pub async fn resend_id<F>(&self, prefix: &str, is_used_before: impl Fn(String, i64) -> F) -> Result<String, db::Error>
     where
         F: Future<Output = Result<bool, db::Error>>,
@@ -70,8 +72,8 @@ impl IdempotentRequest {
         Ok(id)
     }
 
-    /// Like [`Self::id`], but uses a keyed hash. It is for requests that name a person, so that the person cannot be found by
-    /// brute force from the ID.
+    /// Derives a resource ID from the request like [`Self::id`], but with a keyed hash. Used for requests that name a person,
+    /// so that the person cannot be found by brute force from the ID.
     pub fn keyed_id(&self, api: &Api, prefix: &str) -> String {
         self.id_by(prefix, &self.stored_request(api))
     }
@@ -80,17 +82,19 @@ impl IdempotentRequest {
         format!("{prefix}_{}", id::unlike_numbers(&id::digest([prefix, &self.partner, &self.key, request])[..12]))
     }
 
-    /// Returns the request hash as stored in the database. It is keyed because a body may be little more than an ID number.
+    /// Returns the hash of the request's target and body in the form stored in the database. The hash is keyed, because a body
+    /// may be little more than a resident ID number.
     fn stored_request(&self, api: &Api) -> String {
         KeyedHash::new(&api.hub.keys.derive("api-request")).hex(&self.request)
     }
 
-    /// Returns the idempotency key as stored in the database. A key that contains an ID number is hashed.
+    /// Returns the idempotency key in the form stored in the database: unchanged, or as a keyed hash if it contains a resident
+    /// ID number.
     fn stored_key(&self, api: &Api) -> String {
         if redact_numbers(&self.key) == self.key { self.key.clone() } else { KeyedHash::new(&api.hub.keys.hmac).hex(&self.key) }
     }
 
-    /// Prepares a response for storage, with the body encrypted.
+    /// Builds the database row that stores a response under this request's idempotency key, with the body encrypted.
     fn new_response(&self, api: &Api, status: StatusCode, body: &[u8]) -> NewResponse<'_> {
         NewResponse {
             partner: &self.partner,
@@ -117,8 +121,8 @@ impl IntoResponse for StoredResponse {
     }
 }
 
-/// Claims the idempotency key. Returns the stored response if the request was already answered, or `None` if the caller
-/// should process it now.
+/// Claims the request's idempotency key. Returns the stored response if the request was already answered, or `None` if the
+/// handler should run now. Fails if the key belongs to a different request, or an earlier attempt is still running.
 pub async fn begin(api: &Api, idempotent: &IdempotentRequest) -> Result<Option<StoredResponse>, Problem> {
     let now = clock::millis();
     let mut tx = api.hub.store.begin().await?;
@@ -150,8 +154,8 @@ pub async fn begin(api: &Api, idempotent: &IdempotentRequest) -> Result<Option<S
     Ok(Some(StoredResponse { status, body }))
 }
 
-/// Commits non-idempotent work in one transaction with its 200 response. A retry then either finds the response, or nothing
-/// was done.
+/// Stores `body` as the request's 200 response in `tx`, the transaction of a handler's non-idempotent work, and commits. A
+/// retry then either finds the response, or nothing was done.
 pub(super) async fn commit(api: &Api, request: &IdempotentRequest, mut tx: Tx, body: &str) -> Result<(), Problem> {
     if !repository::store_response_in(&mut tx, request.new_response(api, StatusCode::OK, body.as_bytes())).await? {
         return Err(IN_FLIGHT.into());
@@ -159,7 +163,8 @@ pub(super) async fn commit(api: &Api, request: &IdempotentRequest, mut tx: Tx, b
     Ok(tx.commit().await?)
 }
 
-/// Stores the response for later retries. After a transient failure the key is released instead, so that a retry runs again.
+/// Stores the handler's response under the request's idempotency key for later retries, and returns it. After a server error or
+/// a response with `Retry-After`, releases the key instead, so that a retry runs the handler again.
 pub async fn end(api: &Api, request: &IdempotentRequest, response: Response, trace: &str) -> Response {
     let (parts, body) = response.into_parts();
     let Ok(bytes) = to_bytes(body, MAX_STORED_BYTES).await else { return Problem::from(BROKEN).into_response() };

@@ -39,7 +39,8 @@ impl Key {
         !self.is_retired && (self.valid_to == 0 || now < self.valid_to)
     }
 
-    /// Converts the key for a response. `used` is the serial number of the key that signed the request.
+    /// Converts this key into its API form. `used` is the serial number of the key that signed the current request, which is
+    /// marked `in_use`.
     fn to_body(&self, used: i64) -> wire::Key {
         wire::Key {
             keyid: self.id(),
@@ -53,7 +54,8 @@ impl Key {
     }
 }
 
-/// Loads the key with this `keyid` and its verifier, if the key is currently valid.
+/// Loads the partner key with this `keyid` (`<partner>/<serial>`) and its signature verifier. Returns `None` if the key is
+/// unknown, malformed, expired or retired.
 pub async fn find(store: &Store, keyid: &str) -> Result<Option<(Key, Box<dyn Verify>)>, Error> {
     let Some((partner, serial)) = keyid.rsplit_once('/') else { return Ok(None) };
     let Ok(serial) = serial.parse::<i64>() else { return Ok(None) };
@@ -61,8 +63,9 @@ pub async fn find(store: &Store, keyid: &str) -> Result<Option<(Key, Box<dyn Ver
     Ok(found.and_then(|key| algorithm::public(&key.public).ok().map(|public| (key, public))))
 }
 
-/// Adds a key, and lets the previous keys expire after [`OVERLAP`]. Adding a known key again keeps its serial number. Returns
-/// `None` if the key is no longer valid, or the partner already has the maximum number of keys.
+/// Registers a partner's public request-signing key, and lets its previous keys expire after [`OVERLAP`]. Adding a known key
+/// again keeps its serial number. Returns `None` if that key is expired or retired, or the partner already has the maximum
+/// number of keys.
 pub async fn add(store: &Store, partner: &str, public: &dyn Verify, by: Actor<'_>) -> Result<Option<Key>, Error> {
     let (now, text) = (clock::millis(), public.write());
     let mut tx = store.begin().await?;
@@ -99,7 +102,7 @@ fn audit_entry(decision: &str, holder: &str, serial: i64, public: &str) -> Value
     json!({ "decision": decision, "partner": partner, "keyid": format!("{holder}/{serial}"), "public_key": public })
 }
 
-/// Writes an audit log entry for each retired key, and commits. Returns whether any key was retired.
+/// Writes an audit log entry for each key in `retired`, and commits `tx`. Returns false if `retired` is empty.
 async fn commit_retirement(mut tx: Tx, retired: &[RetiredKey], by: Actor<'_>) -> Result<bool, Error> {
     for key in retired {
         by.record_decision(&mut tx, "", audit_entry("key-retire", &key.holder, key.serial, &key.public)).await?;
@@ -108,14 +111,16 @@ async fn commit_retirement(mut tx: Tx, retired: &[RetiredKey], by: Actor<'_>) ->
     Ok(!retired.is_empty())
 }
 
-/// Retires a key immediately. Returns false if there is no such valid key.
+/// Retires a partner's request-signing key immediately, with an audit log entry. Returns false if the partner has no valid key
+/// with this serial number.
 pub async fn retire(store: &Store, partner: &str, serial: i64, by: Actor<'_>) -> Result<bool, Error> {
     let mut tx = store.begin().await?;
     let retired = repository::retire_key(&mut tx, partner, serial, clock::millis()).await?;
     commit_retirement(tx, &retired, by).await
 }
 
-/// Retires all keys of an institution, under any partner. Returns whether any key was retired.
+/// Retires all request-signing keys of a hospital or pharmacy, under any partner, with audit log entries. Returns whether any
+/// key was retired.
 pub async fn retire_institution(store: &Store, institution: &str, by: Actor<'_>) -> Result<bool, Error> {
     let now = clock::millis();
     let mut tx = store.begin().await?;
@@ -123,8 +128,8 @@ pub async fn retire_institution(store: &Store, institution: &str, by: Actor<'_>)
     commit_retirement(tx, &retired, by).await
 }
 
-/// Retires a key on a partner's own request. The signing key must still be valid, or two keys could retire each other and
-/// leave none.
+/// Retires the caller's key `serial` at its own request, and returns false if there is no such valid key. Fails unless the key
+/// that signed the request is still valid, because two keys could otherwise retire each other and leave none.
 async fn retire_by(store: &Store, caller: &Caller, serial: i64, by: Actor<'_>) -> Result<bool, Problem> {
     let (mut tx, partner) = (store.begin().await?, caller.partner.as_str());
     tx.lock_named(&format!("keys of {partner}")).await?;
@@ -141,7 +146,8 @@ pub(super) fn signed_by(caller: &Caller) -> String {
     format!("{}/{}", caller.partner, caller.serial)
 }
 
-/// Handles `GET /v1/keys`: lists the caller's keys and the hub's public key.
+/// Handles `GET /v1/keys`: lists the caller's request-signing keys, and the public key that verifies messages the hub signs for
+/// the caller.
 pub async fn list(State(api): State<Api>, Extension(caller): Extension<Caller>) -> Result<Reply<wire::KeyList>, Problem> {
     let keys = load_all(&api.hub.store, &caller.partner).await?;
     let keys = keys.iter().map(|key| key.to_body(caller.serial)).collect();
@@ -150,7 +156,8 @@ pub async fn list(State(api): State<Api>, Extension(caller): Extension<Caller>) 
     Ok(Reply::ok(wire::KeyList { keys, hub_key }))
 }
 
-/// Handles `POST /v1/keys`: adds a public key, which starts a rotation.
+/// Handles `POST /v1/keys`: registers a new public request-signing key for the caller. Its previous keys expire after an
+/// overlap period.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

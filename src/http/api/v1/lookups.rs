@@ -18,7 +18,8 @@ use errors::Fault;
 use lookup::{INVALID_REQUEST, LookupError, LookupRequest, LookupResponse, MAX_RECORDS, NO_AGREEMENT, PersonIdentity, TOO_MANY};
 use model::clock;
 
-/// Handles `POST /v1/queries/{dataset}`: runs a lookup.
+/// Handles `POST /v1/queries/{dataset}`: looks up the records of one person or case in `dataset`, and returns the data that the
+/// calling partner's agreement covers.
 pub async fn ask(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -44,7 +45,8 @@ fn to_lookup(request: wire::Question) -> LookupRequest {
     LookupRequest { operator, reason, person, number, agreement, authorisation, limit, after }
 }
 
-/// Checks that the caller may still see every record in the `stored` response. Records added since then do not matter.
+/// Runs the lookup in the request body `bytes` again, and fails unless the caller may still see every record in the `stored`
+/// idempotent response. Records added since then do not matter.
 pub(super) async fn may_repeat(api: &Api, caller: &Caller, bytes: &[u8], stored: &[u8]) -> Result<(), Problem> {
     let (lookup, stored): (LookupRequest, Value) = (to_lookup(body(bytes)?), body(stored)?);
     // Use the maximum limit, because new records may have pushed earlier ones to the next page.

@@ -41,7 +41,8 @@ pub(super) fn to_problem(fault: Fault) -> Problem {
     fault.place.pointer.into_iter().fold(problem, Problem::at)
 }
 
-/// Builds the view of a service request for its department, with the result and the steps allowed next.
+/// Builds the API view of a citizen's service request for the calling department, with the result and the processing steps
+/// allowed next. Fails with 404 if the department may not see it.
 fn department_view(api: &Api, caller: &Caller, matter: &Matter) -> Result<wire::Matter, Problem> {
     let service = api.hub.services();
     let view = partner_view::shown_to(&service, &caller.partner, matter).ok_or(NOT_FOUND)?;
@@ -52,7 +53,7 @@ fn department_view(api: &Api, caller: &Caller, matter: &Matter) -> Result<wire::
     })
 }
 
-/// Handles `GET /v1/matters`: lists the service requests assigned to the caller.
+/// Handles `GET /v1/matters`: returns one page of the citizens' service requests that are assigned to the calling department.
 pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -68,7 +69,8 @@ pub async fn list(
     Ok(Reply::ok(wire::MatterList { matters: views.map(|view| to_wire(&view)).collect::<Result<_, _>>()?, next }))
 }
 
-/// Handles `GET /v1/matters/{id}`: returns a service request assigned to the caller.
+/// Handles `GET /v1/matters/{id}`: returns a citizen's service request that is assigned to the calling department, with its
+/// result and the steps allowed next.
 pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -81,7 +83,8 @@ pub async fn show(
     Ok(Reply::ok(department_view(&api, &caller, &matter)?))
 }
 
-/// Handles `POST /v1/matters/{id}/steps`: records a processing step.
+/// Handles `POST /v1/matters/{id}/steps`: applies a processing step that a department reports, such as accept, complete or
+/// return, to a citizen's service request, and returns the new state.
 pub async fn step(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

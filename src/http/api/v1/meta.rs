@@ -63,7 +63,8 @@ fn denial_reason(agreements: &[&Agreement], today: time::Date) -> Option<wire::W
     Some(wire::Words { en: en.to_owned(), zh: zh.to_owned() })
 }
 
-/// Handles `GET /v1/meta/allowed`: lists the caller's agreements, with each field and how it is masked.
+/// Handles `GET /v1/meta/allowed`: lists the calling partner's data sharing agreements, with each field that they cover and how
+/// it is masked.
 pub async fn allowed(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

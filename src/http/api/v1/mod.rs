@@ -70,13 +70,13 @@ pub struct Caller {
 }
 
 impl Caller {
-    /// Returns the slug of the partner whose agreements apply. An institution's key is registered as
-    /// `<partner>:<institution>`.
+    /// Returns the slug of the partner whose agreements apply to this caller. For a hospital or pharmacy, whose key is
+    /// registered as `<partner>:<institution>`, this is the part before the colon.
     pub fn slug(&self) -> &str {
         slug(&self.partner)
     }
 
-    /// Returns the institution code if the key belongs to an institution and not to the partner itself.
+    /// Returns the code of the hospital or pharmacy that holds the signing key, or `None` if the partner itself holds the key.
     pub fn institution_code(&self) -> Option<&str> {
         self.partner.split_once(':').map(|(_, institution)| institution)
     }
@@ -86,8 +86,8 @@ fn slug(holder: &str) -> &str {
     holder.split_once(':').map_or(holder, |(slug, _)| slug)
 }
 
-/// Builds the medical assistance settlement API. It uses the latency-sensitive database handle, because callers wait for its
-/// responses.
+/// Builds the API through which hospitals settle medical assistance, with the high-priority database handle because callers
+/// wait for its responses. If the medical assistance policy is missing or invalid, logs that settlement is disabled.
 fn settlement_api(hub: &Hub) -> InstitutionApi {
     let policy = hub.policies.aid.as_ref().inspect_err(|error| {
         tracing::error!(%error, "settlement is disabled: the medical assistance policy is invalid");

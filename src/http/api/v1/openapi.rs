@@ -67,7 +67,7 @@ fn reference(component: &Component) -> Value {
     json!({ "schema": { "$ref": format!("#/components/schemas/{}", component.name) } })
 }
 
-/// Describes the webhook request that the hub sends to a partner's URL.
+/// Returns the OpenAPI operation object for the webhook request that the hub sends to a partner's URL.
 fn webhook() -> Value {
     let header = |name: &str, text: &str| json!({ "name": name, "in": "header", "required": true, "schema": { "type": "string" }, "description": text });
     json!({

@@ -27,7 +27,8 @@ impl Page {
         i64::from(self.limit) + 1
     }
 
-    /// Returns the bounds of this page in a list that is sorted newest first.
+    /// Returns the database query bounds (start position, earliest time and row limit) of this page, for a list that is sorted
+    /// newest first.
     pub(crate) fn newest_first(&self) -> NewestFirst<'_> {
         let to = self.to.unwrap_or(i64::MAX);
         let (at, id) = self.after.as_ref().filter(|(at, _)| *at < to).map_or((to - 1, ""), |(at, id)| (*at, id.as_str()));
@@ -35,18 +36,21 @@ impl Page {
     }
 }
 
-/// Parses the parameters `limit`, `after`, `from` and `to`.
+/// Parses the pagination and time range parameters `limit`, `after`, `from` and `to` from a query string. Other parameters are
+/// rejected.
 pub fn page(query: Option<&str>) -> Result<Page, Problem> {
     page_of(parameters(query), "after, limit, from and to")
 }
 
-/// Like [`page`], but also accepts the parameter `name` and returns its value.
+/// Parses the pagination parameters like [`page`], but also accepts one extra query parameter, `name`, and returns its value if
+/// present.
 pub fn page_and(query: Option<&str>, name: &str) -> Result<(Page, Option<String>), Problem> {
     let (mut named, rest): (Vec<_>, Vec<_>) = parameters(query).into_iter().partition(|(key, _)| key == name);
     Ok((page_of(rest, &format!("after, limit, from, to and {name}"))?, named.pop().map(|(_, value)| value)))
 }
 
-/// Parses pagination parameters. `known` lists the valid names for the error message.
+/// Parses `limit`, `after`, `from` and `to` from decoded query parameters. Any other name is rejected, with an error message
+/// that quotes `known` as the valid names.
 fn page_of(pairs: Vec<(String, String)>, known: &str) -> Result<Page, Problem> {
     let mut page = Page { limit: DEFAULT_LIMIT, ..Page::default() };
     for (name, value) in pairs {
@@ -68,7 +72,8 @@ pub fn nested_page(query: Option<&str>) -> Result<Page, Problem> {
     page(Some(&url::form_urlencoded::Serializer::new(String::new()).extend_pairs(known).finish()))
 }
 
-/// Parses `open`, the only query parameter of a bill.
+/// Parses the query parameter `open` of `/v1/bills`, which says whether a day's delivery list also includes undelivered items.
+/// It defaults to false. Other parameters are rejected.
 pub fn open(query: Option<&str>) -> Result<bool, Problem> {
     let mut open = false;
     for (name, value) in parameters(query) {
@@ -82,14 +87,16 @@ pub fn open(query: Option<&str>) -> Result<bool, Problem> {
     Ok(open)
 }
 
-/// Splits rows fetched with `limit + 1` into the page and the cursor of the next page, if there is one.
+/// Takes rows fetched with `limit + 1` and returns the first `limit` of them with the cursor of the next page, or `None` on the
+/// last page. `cursor` encodes the last row shown.
 pub fn split_page<T>(found: &[T], limit: u32, cursor: impl FnOnce(&T) -> String) -> (&[T], Option<String>) {
     let shown = &found[..found.len().min(limit as usize)];
     let last = shown.last().filter(|_| found.len() > shown.len());
     (shown, last.map(cursor))
 }
 
-/// Parses the mailbox parameters `after` (a numeric cursor) and `limit`.
+/// Parses the query string of a mailbox read into the numeric cursor `after` (0 by default) and the page size `limit`. Other
+/// parameters are rejected.
 pub fn mailbox_page(query: Option<&str>) -> Result<(i64, u32), Problem> {
     let (mut after, mut page_size) = (0, DEFAULT_LIMIT);
     for (name, value) in parameters(query) {
@@ -127,7 +134,8 @@ pub fn notices(query: Option<&str>) -> Result<NoticeQuery, Problem> {
     Ok(params)
 }
 
-/// Parses the disaster view's parameters `division` and `as_of`.
+/// Parses the query string of a disaster view into the optional administrative division code and the optional `as_of` time, in
+/// Unix milliseconds. Other parameters are rejected.
 pub fn view(query: Option<&str>) -> Result<(Option<String>, Option<i64>), Problem> {
     let (mut division, mut as_of) = (None, None);
     for (name, value) in parameters(query) {
@@ -141,7 +149,8 @@ pub fn view(query: Option<&str>) -> Result<(Option<String>, Option<i64>), Proble
     Ok((division, as_of))
 }
 
-/// Parses the optional `version` parameter of a verification report.
+/// Parses the query parameter `version`, which selects a version of a household verification report. Returns `None` if it is
+/// absent. Other parameters are rejected.
 pub fn version(query: Option<&str>) -> Result<Option<i64>, Problem> {
     let mut version = None;
     for (name, value) in parameters(query) {
@@ -155,12 +164,13 @@ pub fn version(query: Option<&str>) -> Result<Option<i64>, Problem> {
     Ok(version)
 }
 
-/// Encodes the cursor that continues after a notice.
+/// Encodes the pagination cursor that continues after the public notice with this division code and ID.
 pub fn notice_cursor(division: &str, id: &str) -> String {
     URL_SAFE_NO_PAD.encode(format!("{division}\n{id}"))
 }
 
-/// Decodes a base64 cursor into its two parts.
+/// Decodes a base64 pagination cursor into the sort value (a time or a division code) and the ID of the last row of the
+/// previous page.
 fn cursor_parts(text: &str) -> Result<(String, String), Problem> {
     let bytes = URL_SAFE_NO_PAD.decode(text).ok().and_then(|bytes| String::from_utf8(bytes).ok());
     let parts = bytes.as_deref().and_then(|text| text.split_once('\n'));
@@ -195,7 +205,7 @@ pub(super) fn limit(text: &str) -> Result<u32, Problem> {
 /// The last second of the year 9999 in China time, in Unix milliseconds. Later times cannot be formatted in that zone.
 const MAX_TIME_MS: i64 = 253_402_271_999_000;
 
-/// Parses an RFC 3339 timestamp into Unix milliseconds.
+/// Parses an RFC 3339 timestamp into Unix milliseconds, capped at the end of the year 9999. Returns `None` if it is invalid.
 pub fn parse_time(text: &str) -> Option<i64> {
     let moment = OffsetDateTime::parse(text, &Rfc3339).ok()?;
     Some(model::clock::millis_of(moment).min(MAX_TIME_MS))
@@ -206,12 +216,12 @@ pub(super) fn parse_query_time(text: &str) -> Option<i64> {
     parse_time(text).or_else(|| text.rsplit_once(' ').and_then(|(time, zone)| parse_time(&format!("{time}+{zone}"))))
 }
 
-/// Encodes the cursor that continues after the entry with this time and ID.
+/// Encodes the pagination cursor that continues after the row with the sort value `at`, usually Unix milliseconds, and this ID.
 pub fn cursor(at: i64, id: &str) -> String {
     URL_SAFE_NO_PAD.encode(format!("{at}\n{id}"))
 }
 
-/// Decodes a cursor into its time and ID.
+/// Decodes a pagination cursor into the sort value, usually Unix milliseconds, and the ID of the last row of the previous page.
 pub fn decode_cursor(text: &str) -> Result<(i64, String), Problem> {
     let (at, id) = cursor_parts(text)?;
     Ok((at.parse().map_err(|_| invalid_parameter("after"))?, id))

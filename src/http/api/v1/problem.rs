@@ -54,14 +54,14 @@ impl Problem {
         self
     }
 
-    /// Tells the client to retry at midnight, when daily limits are reset.
+    /// Sets `Retry-After` to the seconds until midnight, when daily limits are reset.
     pub(super) fn retry_tomorrow(self) -> Self {
         let now = clock::now();
         let elapsed = u64::from(now.hour()) * 3600 + u64::from(now.minute()) * 60 + u64::from(now.second());
         self.retry_after(86_400 - elapsed)
     }
 
-    /// Builds the JSON body with the given trace ID.
+    /// Builds the RFC 9457 JSON body of this error, in English and Chinese, with `trace` as its trace ID.
     pub fn body(&self, trace: &str) -> Value {
         let kind = self.kind;
         let detail = self.detail.as_deref();

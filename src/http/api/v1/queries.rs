@@ -20,7 +20,8 @@ use verification::{
 /// Maximum number of queries in a mailbox. It equals the limit for their first delivery.
 const CAPACITY: u32 = 1_000_000;
 
-/// Handles `GET /v1/queries/open`: lists the caller's unanswered queries, earliest deadline first.
+/// Handles `GET /v1/queries/open`: lists the asset verification queries that the calling data provider, such as a bank, has not
+/// answered yet, earliest deadline first.
 pub async fn open(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -41,8 +42,8 @@ pub async fn open(
 
 pub(super) const NOT_A_PROVIDER: &str = "only data providers can answer queries";
 
-/// Resends the open query `id` to the calling provider. Returns false if there is no such query. `resend` is the ID of the
-/// resend order, which identifies the new copy.
+/// Resends the unanswered asset verification query `id` to the calling data provider, such as a bank. Returns false if the
+/// caller has no such query. `resend` is the ID of the resend request, which gives a mailbox copy its new delivery ID.
 pub(super) async fn resend_query(api: &Api, caller: &Caller, id: &str, resend: &str) -> Result<bool, Problem> {
     let books = api.hub.books();
     let Some(source) = books.providers.of_partner(&caller.partner) else { return Ok(false) };

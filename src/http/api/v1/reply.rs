@@ -39,8 +39,8 @@ impl<T: Serialize> IntoResponse for Reply<T> {
     }
 }
 
-/// Converts JSON that a service built into its wire type. Undocumented fields are never sent. Debug builds also check that
-/// the conversion changes nothing.
+/// Converts JSON that a service built into the documented response type `T`, so that undocumented fields are never sent. A
+/// mismatch is an internal error. Debug builds also check that the conversion changes nothing.
 pub(super) fn to_wire<T: Serialize + DeserializeOwned>(value: &Value) -> Result<T, Problem> {
     let name = std::any::type_name::<T>();
     // Do not log the serde error, because it may quote a value.

@@ -30,7 +30,8 @@ pub(super) fn may_verify(api: &Api, caller: &Caller) -> Result<(), Problem> {
     if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not allow verification requests")) }
 }
 
-/// Handles `POST /v1/requests`: starts the verification of a household.
+/// Handles `POST /v1/requests`: starts the verification of a household's assets, which queries banks and other data providers.
+/// Repeating a request returns the state `KNOWN`.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -81,8 +82,8 @@ fn to_problem(fault: Fault) -> Problem {
     }
 }
 
-/// Handles `GET /v1/requests`: lists the caller's requests. Reports are not pushed, so the caller polls with `reported_from`
-/// to find new reports, however old the request is.
+/// Handles `GET /v1/requests`: lists the calling partner's household asset verification requests, newest first. Reports are not
+/// pushed, so the partner polls with `reported_from` to find new reports, however old the request is.
 pub async fn list(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -104,7 +105,8 @@ pub async fn list(
     Ok(Reply::ok(wire::RequestList { requests: rows.iter().map(line).collect(), next }))
 }
 
-/// Handles `GET /v1/requests/{id}`: returns the status and the report of a request.
+/// Handles `GET /v1/requests/{id}`: returns the status of one of the calling partner's household asset verification requests,
+/// with its newest report or the report `version` asked for.
 pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -127,7 +129,8 @@ pub async fn show(
     Ok(Reply::ok(to_wire(&status)?))
 }
 
-/// Handles `POST /v1/requests/{id}/appeals`: asks for a second query to one provider. The department decides on the appeal.
+/// Handles `POST /v1/requests/{id}/appeals`: files an appeal that asks for one data provider to be queried again in a household
+/// asset verification. The civil affairs department decides on the appeal.
 pub async fn appeal(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -150,7 +153,8 @@ pub async fn appeal(
     }
 }
 
-/// Handles `POST /v1/answers`: accepts a provider's answer to a query.
+/// Handles `POST /v1/answers`: accepts the answer of a data provider, such as a bank, to an asset verification query. The
+/// response says whether the answer is new, a correction or a duplicate.
 pub async fn answer(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

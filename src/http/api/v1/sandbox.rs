@@ -22,8 +22,8 @@ fn invalid_at(pointer: &'static str) -> impl Fn(Fault) -> Problem {
     }
 }
 
-/// Handles `POST /v1/sandbox/trigger`: creates an event or a verification, advances the clock, or changes a simulated bank's
-/// behaviour.
+/// Handles `POST /v1/sandbox/trigger`: creates a test event or household asset verification, advances the clock, or changes a
+/// simulated bank's behaviour. A hub that is not a sandbox rejects the request.
 pub async fn trigger(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

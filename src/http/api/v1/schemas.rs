@@ -22,7 +22,8 @@ pub async fn show(
     respond(crate::delivered_schema::shared_schema(&api.hub, &format!("{dataset}/{version}")).await?)
 }
 
-/// Handles `GET /v1/schemas/{token}/{dataset}/{version}`: returns the schema of the data that one partner receives.
+/// Handles `GET /v1/schemas/{token}/{dataset}/{version}`: returns the schema of a dataset as it is delivered to the partner
+/// that `token` identifies.
 pub async fn show_for_partner(
     State(api): State<Api>,
     Path((token, dataset, version)): Path<(String, String, String)>,

@@ -27,10 +27,12 @@ use model::{
     event::{Event, Op},
 };
 
-/// The states that a platform may submit. Processing states are reported by departments.
+/// The service request states that an external online service platform may submit. Processing states are reported by
+/// departments.
 const STATES: [&str; 5] = ["SUBMITTED", "SUPPLEMENT", "ACCEPTED", "NOT_ACCEPTED", "WITHDRAWN"];
 
-/// Handles `POST /v1/service-requests`: validates a request and publishes it as an event.
+/// Handles `POST /v1/service-requests`: validates a citizen's service request submitted by an external online service platform,
+/// and publishes it as an event.
 pub async fn create(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -46,8 +48,9 @@ pub async fn create(
     Ok(Reply::new(StatusCode::ACCEPTED, response))
 }
 
-/// Normalizes a request for the dataset: removes nulls, and converts the materials' times to China time. Client libraries
-/// write null for unset fields and use UTC. The content of `form` belongs to the platform and is not changed.
+/// Normalizes a submitted service request for the `service-request` dataset: removes nulls, and converts each material's
+/// `received_at` to China time. Client libraries write null for unset fields and use UTC. The content of `form` belongs to the
+/// submitter and is not changed.
 fn normalize_request(request: &mut Map<String, Value>) {
     let drop_nulls = |fields: &mut Map<String, Value>| fields.retain(|_, value| !value.is_null());
     drop_nulls(request);
@@ -65,7 +68,8 @@ fn normalize_request(request: &mut Map<String, Value>) {
     }
 }
 
-/// Converts a request into an event from the caller's source system. The same request always gives the same event.
+/// Validates a citizen's service request and converts it into a `service-request` event from the calling partner's source
+/// system. The same request always gives the same event.
 fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<Event, Problem> {
     let invalid = |pointer: &str, expected: &str| Problem::from(INVALID).at(pointer).detail(expected.to_owned());
     let text = |record: &Map<String, Value>, name: &str| record.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
@@ -112,15 +116,17 @@ fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<E
     Ok(maker.make(mapped, &row, &clock::iso_date(clock::today())))
 }
 
-/// Returns the record key for a request number, with a prefix if it looks like an ID number. The caller chooses the number
-/// and sees the resulting subject. Without the prefix it could obtain the keyed hash of a citizen's ID number, which
-/// identifies records of other systems whose agreements withhold that number.
+/// Returns the record key for a service request number: the number itself, prefixed with `request:` if it starts with a
+/// resident ID number.
+///
+/// The caller chooses the number and sees the resulting event subject. Without the prefix it could obtain the keyed hash of a
+/// citizen's ID number, which identifies records of other systems whose agreements withhold that number.
 fn key(number: String) -> String {
     if number.get(..18).is_some_and(|start| ResidentId::parse(start).is_ok()) { format!("request:{number}") } else { number }
 }
 
-/// Resolves the source system of the caller's platform from its partner file. If platforms share a system, the prefix of the
-/// request number must match too.
+/// Returns the source system, among the calling partner's configured `codes`, that the service request `number` belongs to. If
+/// several partners share a system, the number's prefix must be the caller's too. Fails if no code matches.
 fn system(api: &Api, caller: &Caller, number: &str) -> Result<String, Problem> {
     let partner = api.hub.agreements.partner(&caller.partner);
     let is_callers = |code: &&String| {
@@ -144,7 +150,8 @@ fn check(api: &Api, record: &Value) -> Result<(), Problem> {
     Err(problem.at(first.place.pointer.clone().unwrap_or_default()))
 }
 
-/// Handles `GET /v1/service-requests/{id}`: returns the progress and the result of a request.
+/// Handles `GET /v1/service-requests/{id}`: returns the progress and result of a citizen's service request, found by its number
+/// on the calling partner's online service platform.
 pub async fn show(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,
@@ -168,7 +175,8 @@ pub async fn show(
     Ok(Reply::ok(to_wire(&response)?))
 }
 
-/// Handles `POST /v1/service-requests/{id}/evaluation`: records the citizen's rating.
+/// Handles `POST /v1/service-requests/{id}/evaluation`: stores the citizen's score and comment on the handling of a service
+/// request.
 pub async fn evaluate(
     State(api): State<Api>,
     Extension(caller): Extension<Caller>,

@@ -23,7 +23,8 @@ use model::event::{DeliveryId, Occurrence, SubscriptionId};
 /// Number of dead letters read per query when searching for a delivery ID.
 const SEARCH_PAGE_SIZE: i64 = 10_000;
 
-/// Lists one page of the caller's deliveries in `state` (`refused`, `parked` or `waiting`), oldest first.
+/// Lists one page of the calling partner's undelivered items, oldest first. `state` is `refused` (rejected by the partner),
+/// `parked` (dead-lettered for another reason) or `waiting` (unacknowledged in its mailbox).
 pub(super) async fn list(api: &Api, caller: &Caller, state: &str, page: &page::Page) -> Result<DeliveryList, Problem> {
     match state {
         "refused" | "parked" => list_dead_letters(api, caller, state, page).await,
@@ -32,7 +33,7 @@ pub(super) async fn list(api: &Api, caller: &Caller, state: &str, page: &page::P
     }
 }
 
-/// Derives the delivery ID of an occurrence for the calling partner.
+/// Derives the ID of an event's delivery to the calling partner from the event's occurrence ID.
 fn delivery(caller: &Caller, occurrence: &str) -> String {
     DeliveryId::derive(&Occurrence::from(occurrence), &SubscriptionId::from(caller.partner.as_str())).to_string()
 }
@@ -68,7 +69,8 @@ fn dead_letter_body(caller: &Caller, row: &FailedDelivery) -> Delivery {
     }
 }
 
-/// Lists the unacknowledged mailbox entries. Deliveries that are still in the hub's queue are only counted.
+/// Lists one page of the calling partner's unacknowledged mailbox entries. Deliveries that are still in its broker queue are
+/// only counted.
 async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<DeliveryList, Problem> {
     let after = page.after.as_ref().map_or(0, |(cursor, _)| *cursor);
     let (from, to) = (page.from.unwrap_or(i64::MIN), page.to.unwrap_or(i64::MAX));
@@ -100,7 +102,8 @@ async fn find(api: &Api, caller: &Caller, id: &str, state: State) -> Result<Opti
     }
 }
 
-/// Returns a dead-lettered delivery by ID, in the same form as the listing.
+/// Returns the calling partner's dead-lettered delivery with this delivery ID, or `None` if no such delivery is parked or being
+/// replayed.
 pub(super) async fn show(api: &Api, caller: &Caller, id: &str) -> Result<Option<Delivery>, Error> {
     for state in [State::Parked, State::Replaying, State::Underway] {
         if let Some(row) = find(api, caller, id, state).await? {
@@ -110,7 +113,8 @@ pub(super) async fn show(api: &Api, caller: &Caller, id: &str) -> Result<Option<
     Ok(None)
 }
 
-/// Requests a replay of a dead-lettered delivery. Returns false if no parked delivery has this ID.
+/// Requests a replay of the calling partner's dead-lettered delivery with this delivery ID. Returns false if no parked delivery
+/// has this ID.
 pub(super) async fn replay(api: &Api, caller: &Caller, id: &str) -> Result<bool, Error> {
     let Some(row) = find(api, caller, id, State::Parked).await? else { return Ok(false) };
     let filter = Filter { id: Some(row.id), subscription: Some(caller.partner.clone()), ..Filter::default() };
@@ -139,7 +143,8 @@ impl UndeliveredCsv {
         }
     }
 
-    /// Returns the next page as CSV lines, or `None` at the end.
+    /// Returns the next page of the partner's undelivered items as CSV lines, with the header before the first page. Returns
+    /// `None` at the end.
     pub(super) async fn read(&mut self, api: &Api) -> Result<Option<String>, Problem> {
         let Some((state, later)) = self.states.split_first() else { return Ok(None) };
         let found = list(api, &self.caller, state, &self.page).await?;

@@ -41,7 +41,7 @@ pub(super) fn present<'de, T: Deserialize<'de>, D: Deserializer<'de>>(deserializ
     T::deserialize(deserializer).map(Some)
 }
 
-/// Converts a count to the integer type of the API.
+/// Converts a count to `i64`, the integer type of the API. Returns `i64::MAX` if it does not fit.
 pub fn count(number: impl TryInto<i64>) -> i64 {
     number.try_into().unwrap_or(i64::MAX)
 }

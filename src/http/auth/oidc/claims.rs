@@ -35,7 +35,7 @@ pub struct OidcUser {
 }
 
 impl ClaimMapping {
-    /// Derives the account attributes from a token's claims.
+    /// Derives a console account's name, role and administrative division from the claims of an OIDC token.
     ///
     /// # Errors
     /// A claim is missing, or maps to no role or division. A missing claim never grants a permission.
@@ -72,12 +72,13 @@ impl ClaimMapping {
         Ok(OidcUser { name, role: *role, division, origin: origin(claims["iss"].as_str().unwrap_or_default(), subject) })
     }
 
-    /// Returns whether the claims contain everything that an account needs.
+    /// Returns whether the configured name, role and division claims are all present, and the claims give a valid account name.
     pub fn has_required_claims(&self, claims: &Value) -> bool {
         self.wanted().all(|claim| find(claims, claim).is_some()) && self.name(claims).is_some()
     }
 
-    /// Fills in missing claims from `more`, another response of the provider. It is ignored unless it has the same subject.
+    /// Copies the name, role, division and email claims that `claims` lacks from `more`, the userinfo response or access token.
+    /// Does nothing unless `more` has the same `sub`.
     pub fn complete(&self, claims: &mut Value, more: &Value) {
         if more["sub"].as_str().is_none_or(|subject| claims["sub"].as_str() != Some(subject)) {
             return;
@@ -94,14 +95,15 @@ impl ClaimMapping {
         [self.name.as_str(), &self.role, &self.division].into_iter().filter(|claim| !claim.is_empty())
     }
 
-    /// Derives the account name from the name claim, or else from the e-mail address.
+    /// Derives the console account name from the configured name claim, or else from the `email` claim. Returns `None` if
+    /// neither gives a valid name.
     fn name(&self, claims: &Value) -> Option<String> {
         let given = [self.name.as_str(), "email"].into_iter().filter_map(|claim| find(claims, claim)?.as_str());
         given.map(normalize_account_name).find(|name| check_name(name).is_ok())
     }
 
-    /// Returns the division code prefix from the claim, which is empty for the province. Returns `None` unless the claim
-    /// names exactly one valid division.
+    /// Reads the user's administrative division from the configured claim and returns its code prefix, which is empty for the
+    /// whole province. Returns `None` unless the claim names exactly one valid division.
     fn division(&self, claims: &Value) -> Option<String> {
         let [claim] = values(find(claims, &self.division)?) else { return None };
         let text = claim.as_str().map(str::to_owned).or_else(|| claim.as_u64().map(|number| number.to_string()))?;
@@ -109,7 +111,8 @@ impl ClaimMapping {
     }
 }
 
-/// The prefix of the codes in a division, which is empty for the province. `None` if there is no such division.
+/// Returns the prefix shared by the codes of the administrative division `digits` and its subdivisions, which is empty for the
+/// whole province. Returns `None` if there is no such division.
 pub(super) fn scope_of(digits: &str) -> Option<String> {
     let code = pad_division_code(digits);
     // Check the length: a code that lost a digit would be padded to a higher division, such as 22010 to a prefecture or 220
@@ -119,9 +122,11 @@ pub(super) fn scope_of(digits: &str) -> Option<String> {
     is_valid.then(|| if level(&code) == 1 { String::new() } else { stem(&code).to_owned() })
 }
 
-/// Normalizes a provider's user name, such as `Li.Wei@example.cn`, `CIVIL\liwei`, `Li Wei` or a staff number, into an account
-/// name. The subject identifies the person, and a name that is taken is rejected later. A Chinese name gives an empty string,
-/// because what remains of `CIVIL\张伟` is the same for all colleagues and identifies nobody in the audit log.
+/// Normalizes an OIDC provider's user name, such as `Li.Wei@example.cn`, `CIVIL\liwei`, `Li Wei` or a staff number, into a
+/// console account name. The token's `sub` identifies the person, and a name that is taken is rejected later.
+///
+/// A non-ASCII name gives an empty string, because the ASCII part of `CIVIL\张伟` is the same for all colleagues and identifies
+/// nobody in the audit log.
 fn normalize_account_name(given: &str) -> String {
     /// Maximum length of an account name.
     const MAX_CHARS: usize = 32;
@@ -138,7 +143,8 @@ fn normalize_account_name(given: &str) -> String {
     format!("{prefix}{name}").chars().take(MAX_CHARS).collect()
 }
 
-/// Returns the hash of issuer and subject that binds an account to a person.
+/// Returns the hex SHA-256 of an OIDC issuer and subject. This identity hash binds a console account to one user of the
+/// provider.
 pub fn origin(issuer: &str, subject: &str) -> String {
     let mut hash = Sha256::new();
     hash.update((issuer.len() as u64).to_be_bytes());

@@ -109,7 +109,7 @@ pub struct CompletedLogin {
 }
 
 impl Provider {
-    /// Checks that the provider serves its metadata and keys.
+    /// Checks that the OIDC provider's metadata and signing keys can be fetched, or are still cached.
     pub async fn check_reachable(&self) -> Result<(), Fault> {
         self.http.keys(false).await.map(|_| ())
     }
@@ -119,7 +119,8 @@ impl Provider {
         url::Url::parse(&self.console).is_ok_and(|url| url.scheme() == "https")
     }
 
-    /// Starts a login. Returns the provider's authorization URL and the encrypted state for the cookie.
+    /// Starts an OIDC login that will return the user to the console page `page`. Returns the provider's authorization URL and
+    /// the encrypted login state to store in a cookie.
     pub async fn begin(&self, keys: &Keys, page: &str) -> Result<(String, String), Fault> {
         let metadata = self.http.metadata().await?;
         let login = LoginState {
@@ -151,7 +152,8 @@ impl Provider {
         Ok((with_pairs(&metadata.authorization_endpoint, &pairs), cookie))
     }
 
-    /// Completes a login by validating the state, exchanging the code and verifying the ID token. `cookie` is the state cookie.
+    /// Completes an OIDC login: checks the callback's `state` against `cookie`, the encrypted login state, exchanges the
+    /// authorization code and verifies the ID token. Claims that map to no account give an error inside the result, in `user`.
     pub async fn finish(&self, keys: &Keys, cookie: &str, callback: Callback<'_>) -> Result<CompletedLogin, Fault> {
         let Callback { state, code, error } = callback;
         let now = clock::millis() / 1000;
@@ -178,9 +180,11 @@ impl Provider {
         Ok(CompletedLogin { user: self.mapping.to_user(&claims), origin, page: login.page, token, sid })
     }
 
-    /// Fills in claims that the ID token lacks, from the userinfo endpoint and then from the access token if the provider
-    /// signed it. A claim that is not found grants nothing. If the account depends on userinfo and that request fails, the
-    /// result is a provider error. Treating it as a denial would end the user's sessions.
+    /// Adds the name, role and division claims that the ID token lacks, from the userinfo endpoint and then from the access
+    /// token if the provider signed it. A claim that is not found grants nothing.
+    ///
+    /// If the account depends on userinfo and that request fails, returns a provider error. Treating it as a denial would end
+    /// the user's sessions.
     async fn complete(&self, claims: &mut Value, access_token: &str) -> Result<(), Fault> {
         if access_token.is_empty() || self.mapping.has_required_claims(claims) {
             return Ok(());
@@ -202,7 +206,8 @@ impl Provider {
         Ok(())
     }
 
-    /// Verifies a back-channel logout token, and returns the session ID and identity hash that it names. Either may be empty.
+    /// Verifies an OIDC back-channel logout token. Returns the provider's session ID (`sid`) and the hash of issuer and
+    /// subject, each empty if the token lacks that claim.
     pub async fn verify_logout_token(&self, token: &str) -> Result<(String, String), Fault> {
         let claims = self.open(token).await?;
         self.expected(clock::millis() / 1000).logout(&claims).map_err(token_rejected)?;
@@ -212,7 +217,8 @@ impl Provider {
         Ok((sid, origin))
     }
 
-    /// Returns the provider's logout URL for an ID token, if the provider has an end-session endpoint.
+    /// Returns the URL that logs the user of this ID token out at the OIDC provider. Returns `None` if the provider has no
+    /// end-session endpoint or its metadata cannot be fetched.
     pub async fn logout_url(&self, token: &str) -> Option<String> {
         let end = self.http.metadata().await.ok()?.end_session_endpoint.clone()?;
         let after = format!("{}/console/login", self.console);
@@ -221,8 +227,8 @@ impl Provider {
         Some(with_pairs(&end, &pairs))
     }
 
-    /// Verifies a token's signature and returns its claims. On an unknown key or a bad signature, the keys are fetched again,
-    /// because a rotated key may have no ID or reuse the old one.
+    /// Verifies a JWT's signature with the OIDC provider's keys and returns its claims, without validating them. On an unknown
+    /// key or a bad signature, fetches the keys and retries once, because a rotated key may have no ID or reuse the old one.
     async fn open(&self, token: &str) -> Result<Value, Fault> {
         match token::verify_token(token, &self.http.keys(false).await?) {
             Err(TokenError::UnknownKey | TokenError::Signature) => {

@@ -58,9 +58,9 @@ pub(super) struct TokenResponse {
 const CLAIM_SCOPES: [&str; 3] = ["email", "groups", "roles"];
 
 impl Metadata {
-    /// Returns the scopes to request, limited to those that the provider supports, since an unknown one would be rejected.
-    /// `groups` is requested only if one of the `claims` needs it, because Keycloak lists the scopes of all its clients and
-    /// not every client has that one.
+    /// Returns the space-separated OIDC scopes to request: `openid`, `profile`, and the optional scopes that the provider
+    /// supports, since it would reject others. `groups` is requested only if `claims` contains it, because Keycloak lists the
+    /// scopes of all its clients and not every client has `groups`.
     pub fn scopes(&self, claims: &[&str]) -> String {
         let needed = CLAIM_SCOPES.into_iter().filter(|scope| *scope != "groups" || claims.contains(scope));
         let supported = needed.filter(|scope| self.scopes_supported.iter().any(|supported| supported == scope));
@@ -107,8 +107,8 @@ impl ProviderClient {
         Ok(found)
     }
 
-    /// Returns the provider's cached keys. With `refresh`, used when no known key verifies a token, they are fetched again unless
-    /// that just happened.
+    /// Returns the OIDC provider's signing keys, cached for up to an hour. With `refresh`, used when no known key verifies a
+    /// token, fetches them again unless they are under five seconds old.
     pub async fn keys(&self, refresh: bool) -> Result<Arc<Vec<Key>>, Fault> {
         let metadata = self.metadata().await?;
         let mut cached = self.keys.lock().await;
@@ -133,7 +133,7 @@ impl ProviderClient {
         self.get("`userinfo_endpoint`", url, headers).await.map(Some)
     }
 
-    /// Exchanges an authorization code for tokens.
+    /// Exchanges an authorization code and its PKCE `verifier` for the ID and access tokens at the provider's token endpoint.
     pub async fn exchange(&self, code: &str, verifier: &str, redirect_uri: &str) -> Result<TokenResponse, Fault> {
         let metadata = self.metadata().await?;
         let pairs =
@@ -156,7 +156,8 @@ impl ProviderClient {
         read("`token_endpoint`", response)
     }
 
-    /// Builds the headers and form of a token request, with the client credentials in a Basic header or in the form.
+    /// Builds the headers and form body of a token request from `pairs`. The client credentials go in a Basic header if
+    /// `is_basic`, and otherwise in the form.
     fn form(&self, is_basic: bool, pairs: &[(&str, &str)]) -> Result<(HeaderMap, String), Fault> {
         let mut form = url::form_urlencoded::Serializer::new(String::new());
         form.extend_pairs(pairs);
@@ -176,8 +177,9 @@ impl ProviderClient {
         Ok((headers, form.finish()))
     }
 
-    /// Fetches a document that unauthenticated users can make the hub request. Failures are cached briefly. Otherwise each
-    /// request would queue for another attempt, and logins would wait behind them all.
+    /// Fetches the provider's metadata or key set from `url`; `endpoint` names it in errors. A failure is cached briefly,
+    /// because unauthenticated users can trigger this fetch. Otherwise each request would queue for another attempt, and logins
+    /// would wait behind them all.
     async fn public<T: DeserializeOwned>(&self, endpoint: &str, url: &str) -> Result<T, Fault> {
         let mut failed = self.failed.lock().await;
         if let Some((_, fault)) = failed.as_ref().filter(|(at, _)| at.elapsed() < MIN_REFRESH_INTERVAL) {
@@ -210,7 +212,8 @@ fn is_invalid_client(response: &PartnerResponse) -> bool {
         || serde_json::from_slice::<Value>(&response.body).is_ok_and(|body| body["error"] == "invalid_client")
 }
 
-/// Parses a provider response as JSON. `endpoint` is its name in error messages.
+/// Parses the OIDC provider's response body as JSON, and fails if the request failed or the status is not 2xx. `endpoint` names
+/// the requested endpoint in error messages.
 fn read<T: DeserializeOwned>(endpoint: &str, response: Result<PartnerResponse, egress::Error>) -> Result<T, Fault> {
     let response = response.map_err(|error| match error {
         egress::Error::Untrusted => unusable(&format!("{endpoint}: its certificate is not trusted"))

@@ -13,7 +13,7 @@ use model::agreements::network::Network;
 use settings::Oidc;
 use urls::multi_host;
 
-/// Builds the provider from the settings, or returns `None` if no issuer is configured.
+/// Builds the OIDC provider client and claim mapping from the `[oidc]` settings, or returns `None` if no issuer is configured.
 ///
 /// # Errors
 /// The settings are invalid.
@@ -70,7 +70,8 @@ pub fn provider(settings: &Oidc) -> Result<Option<Provider>, Vec<Fault>> {
     }))
 }
 
-/// Returns the settings errors with which the hub still starts, but nobody can log in through the provider.
+/// Returns the mistakes in the `[oidc]` settings that let the hub start but prevent every OIDC login, such as a console URL
+/// with a path.
 pub fn login_blocking_errors(settings: &Oidc) -> Vec<Fault> {
     let Ok(Some(provider)) = provider(settings) else { return Vec::new() };
     let has_no_certificate = |pem: &[u8]| !String::from_utf8_lossy(pem).contains("-----BEGIN CERTIFICATE-----");
@@ -94,7 +95,8 @@ fn is_safe(url: &str) -> bool {
     parsed.is_some_and(|url| url.has_host() && (url.scheme() == "https" || url.scheme() == "http" && is_loopback(&url)))
 }
 
-/// Parses each string of a list with `read`. Adds one error per invalid item, or one if the list is empty.
+/// Parses each string in `texts` with `read` and returns the valid items. Appends `fault()` to `faults` once per invalid item,
+/// or once if `texts` is empty.
 fn parse_list<T>(
     texts: &[String],
     faults: &mut Vec<Fault>,

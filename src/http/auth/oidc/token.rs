@@ -90,7 +90,8 @@ impl Key {
             && key_id.is_none_or(|id| common.key_id.as_deref() == Some(id))
     }
 
-    /// Verifies a base64url signature. An RSA key must have 2,048 to 8,192 bits.
+    /// Returns whether the base64url `signature` of `message` is valid under this key. An RSA key must have 2,048 to 8,192
+    /// bits.
     fn verify(&self, algorithm: Algorithm, message: &str, signature: &str) -> bool {
         let key = match &self.0.algorithm {
             AlgorithmParameters::RSA(key) => Ok(DecodingKey::from_rsa_raw_components(&unsigned(&key.n), &unsigned(&key.e))),
@@ -105,7 +106,7 @@ fn unsigned(text: &str) -> Vec<u8> {
     URL_SAFE_NO_PAD.decode(text).unwrap_or_default().into_iter().skip_while(|byte| *byte == 0).collect()
 }
 
-/// Verifies a token's signature against `keys` and returns its claims.
+/// Verifies a JWT's RS256 or ES256 signature against `keys` and returns its claims. The claims themselves are not validated.
 pub(super) fn verify_token(token: &str, keys: &[Key]) -> Result<Value, TokenError> {
     let (message, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
     let (head, body) = message.split_once('.').ok_or(TokenError::Malformed)?;
@@ -134,14 +135,16 @@ fn part<T: DeserializeOwned>(text: &str) -> Result<T, TokenError> {
     serde_json::from_slice(&bytes).map_err(|_| TokenError::Malformed)
 }
 
-/// Parses a time claim, which may have a fractional part (RFC 7519, section 2).
+/// Reads a JWT time claim as whole Unix seconds, dropping any fractional part (RFC 7519, section 2). Returns `None` if it is
+/// not a number.
 #[expect(clippy::disallowed_methods, reason = "a time, no money")]
 fn seconds(claim: &Value) -> Option<i64> {
     claim.as_f64().map(|seconds| seconds as i64)
 }
 
 impl ClaimExpectations<'_> {
-    /// Validates the claims as an ID token for the login with this `nonce`.
+    /// Checks that the claims are those of a valid ID token for the login with this `nonce`: issuer, audience, subject, nonce
+    /// and validity period.
     pub fn login(&self, claims: &Value, nonce: &str) -> Result<(), TokenError> {
         self.common(claims)?;
         if claims["sub"].as_str().is_none_or(str::is_empty) {

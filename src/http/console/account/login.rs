@@ -18,14 +18,15 @@ fn login_error() -> Fault {
     Fault::new(LOGIN, "the name, password or code is wrong, or the account is locked")
 }
 
-/// Writes the real reason for a failed login to the audit log, and returns the generic error.
+/// Writes the real reason for a failed login to the audit log, and always fails with the generic login error, which does not
+/// reveal the reason.
 async fn reject_login(store: &Store, keys: &Keys, name: &str, reason: &str) -> Result<String, Fault> {
     login_log::record_rejection(store, keys, name, reason).await?;
     Err(login_error())
 }
 
-/// Starts a session after a successful login and returns the cookie token. `verified_hash` is the password hash that the login
-/// verified.
+/// Starts a session after a successful login and returns the cookie token. Fails if the account was meanwhile disabled, or its
+/// password hash is no longer `verified_hash`, the hash that the login verified.
 pub(in super::super) async fn start_session(
     store: &Store,
     keys: &Keys,
@@ -41,7 +42,8 @@ pub(in super::super) async fn start_session(
     login_log::record_session(store, keys, name, login_log::ENTERED).await.map(|()| token)
 }
 
-/// Verifies a password and TOTP code. Returns the stored password hash that matched.
+/// Verifies an account's password (`secret`) and TOTP `code`, marks the code as used, and returns the stored password hash that
+/// matched. A wrong attempt is written to the audit log and counts toward locking the account.
 pub(in super::super) async fn login(store: &Store, keys: &Keys, name: &str, secret: &str, code: &str) -> Result<String, Fault> {
     let failed = |error: db::Error| error.fault();
     let found = accounts::credentials(store, name).await.map_err(failed)?;

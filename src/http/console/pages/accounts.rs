@@ -107,7 +107,8 @@ pub(in super::super) async fn change(State(console): State<Arc<Console>>, form: 
     }
 }
 
-/// Applies the submitted account action. Returns the new TOTP secret if one was created.
+/// Creates, resets, disables or enables a console account, as the form's `deed` field says. Returns the new TOTP secret after a
+/// creation or reset. Users cannot disable their own account.
 async fn apply_change(console: &Console, form: &SubmittedForm) -> Result<Option<String>, Fault> {
     form.viewer.need(Permission::Manage)?;
     let (store, keys, fields) = (&console.hub.store, &console.hub.keys, &form.fields);
@@ -145,7 +146,8 @@ fn totp_secret_page(lang: Lang, name: &str, secret: &str) -> Page {
         .with(Part::Link { text: lang.t("返回账号管理", "Back").to_owned(), href: "/console/accounts".to_owned() })
 }
 
-/// Builds the QR code with which an authenticator app imports the secret.
+/// Builds the QR code with which an authenticator app imports the TOTP secret of the account `name`. Returns `None` if it
+/// cannot be encoded.
 fn qr_code(lang: Lang, name: &str, secret: &str) -> Option<Part> {
     let code = QrCode::new(account::authenticator(name, secret)).ok()?;
     let width = code.width();

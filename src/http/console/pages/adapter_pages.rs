@@ -34,12 +34,13 @@ use runtime::monitor::throughput::SystemStats;
 #[derive(Clone, Default)]
 pub(in super::super) struct AdapterDocs {
     coverage: Arc<BTreeMap<String, (usize, usize)>>,
-    /// The known columns, by system and source object.
+    /// The columns that each adapter knows, by source system and by source table or file pattern.
     known_columns: Arc<BTreeMap<String, BTreeMap<String, KnownColumns>>>,
     pages: Arc<BTreeMap<String, String>>,
 }
 
-/// Returns the cached adapter data. The first call reads all mapping scripts and samples on a blocking thread.
+/// Returns the cached field coverage, known source columns and catalogue pages of all adapters. The first call computes them on
+/// a blocking thread, reading all mapping scripts and samples.
 async fn adapter_docs(console: &Arc<Console>) -> AdapterDocs {
     if let Some(cached) = console.adapter_docs.get() {
         return cached.clone();

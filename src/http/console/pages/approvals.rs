@@ -75,7 +75,8 @@ pub(super) struct ApprovalRequest {
     decided_at: i64,
 }
 
-/// Converts a stored request. Returns `None` if it is outside the viewer's division.
+/// Converts a stored request for second-person approval. Returns `None` if its dead letter filter cannot be parsed or is
+/// outside the viewer's administrative division.
 fn read(viewer: &Viewer, stored: StoredRequest) -> Option<ApprovalRequest> {
     let StoredRequest { id, kind, filter, count, reason, requested_by, requested_at, decided_by, decided_at } = stored;
     let (kind, filter) = (ApprovalKind::parse(&kind), serde_json::from_str::<Filter>(&filter).ok()?);
@@ -83,7 +84,8 @@ fn read(viewer: &Viewer, stored: StoredRequest) -> Option<ApprovalRequest> {
     is_visible.then_some(ApprovalRequest { id, kind, filter, count, reason, requested_by, requested_at, decided_by, decided_at })
 }
 
-/// Creates an approval request for `count` dead letters that match the filter.
+/// Stores the viewer's request for a second person to approve replaying or unmasking the `count` dead letters that match
+/// `filter`. Does nothing if an identical request is open.
 pub(super) async fn create_request(
     console: &Console,
     viewer: &Viewer,
@@ -94,7 +96,8 @@ pub(super) async fn create_request(
     insert_request(&console.hub.store, &viewer.name, kind, filter, count, reason).await.map_err(|error| error.fault())
 }
 
-/// Inserts a request unless an identical one is open, so that a double submission creates only one.
+/// Inserts an approval request from the account `by` to replay or unmask dead letters, unless an identical request is open, so
+/// that a double submission creates only one.
 async fn insert_request(
     store: &Store,
     by: &str,
@@ -112,13 +115,15 @@ async fn insert_request(
 /// Maximum number of pending requests listed.
 const MAX_PENDING: usize = 200;
 
-/// Loads the oldest pending requests that the viewer made or may decide, paging past all others.
+/// Loads the oldest `MAX_PENDING` undecided approval requests that the viewer made or may decide. Other requests do not count
+/// toward the limit.
 async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<ApprovalRequest>, db::Error> {
     let is_listed = |request: &ApprovalRequest| viewer.may(request.kind.permission()) || request.requested_by == viewer.name;
     approvals::oldest_open(store, MAX_PENDING, |stored| read(viewer, stored).filter(is_listed)).await
 }
 
-/// Adds the pending requests with their buttons, and the viewer's own approved unmask requests and recent rejections.
+/// Adds to `page` the requests that await second-person approval, with approve and reject buttons where permitted. Also adds
+/// the viewer's own approved unmask requests and recently rejected requests.
 pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) -> Result<Page, Fault> {
     let (lang, store) = (viewer.lang, &console.hub.store);
     let open = oldest(store, viewer).await.map_err(|error| error.fault())?;
@@ -162,8 +167,8 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
     Ok(notes.into_iter().fold(page, |page, note| page.note("bad", note)))
 }
 
-/// Returns notices for the viewer's requests that were rejected in the last week. Without them, a request would just
-/// disappear from the page.
+/// Returns a notice for each of the viewer's approval requests that was rejected in the last week. Without a notice, a rejected
+/// request would just disappear from the page.
 async fn rejection_notices(store: &Store, viewer: &Viewer) -> Result<Vec<String>, db::Error> {
     let rejected = approvals::rejected(store, &viewer.name, clock::millis() - 7 * clock::DAY_MS).await?;
     let note = |request: ApprovalRequest| match viewer.lang {
@@ -201,7 +206,8 @@ fn caption(console: &Console, lang: Lang, request: &ApprovalRequest) -> String {
     }
 }
 
-/// Loads the viewer's approved unmask request `id`, if the approval has not expired.
+/// Loads the viewer's request `id` to unmask records in bulk, if a second person approved it within the last hour. Fails with
+/// not-found otherwise.
 pub(super) async fn approved(console: &Console, viewer: &Viewer, id: &str) -> Result<ApprovalRequest, Fault> {
     let since = clock::millis() - UNMASK_APPROVAL_MILLIS;
     let found =
@@ -209,7 +215,8 @@ pub(super) async fn approved(console: &Console, viewer: &Viewer, id: &str) -> Re
     found.and_then(|stored| read(viewer, stored)).ok_or_else(not_found)
 }
 
-/// Handles `POST /console/requests`: approves or rejects a request.
+/// Handles `POST /console/requests`: approves or rejects a request to replay or unmask dead letters in bulk. An approved replay
+/// starts at once. Users cannot approve their own requests.
 pub(in super::super) async fn decide(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     answer(&form.viewer, apply_decision(&console, &form).await)
 }
@@ -237,8 +244,8 @@ fn not_waiting() -> Fault {
     Fault::new(NOT_FOUND, "no such request is pending, and it may already have been decided")
 }
 
-/// Records a decision, writes it to the audit log and starts the replay of `dead_letters`, all in one transaction. The request
-/// stays open if the replay cannot start.
+/// Stores the decision on the approval request `id`, writes it to the audit log and starts the replay of `dead_letters`, if
+/// any, in one transaction. Fails if the request is already decided. The request stays open if the replay cannot start.
 async fn close(
     store: &Store,
     keys: &Keys,

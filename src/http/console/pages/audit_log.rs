@@ -108,13 +108,15 @@ async fn logins_table(console: &Console, viewer: &Viewer, filter: &AuditFilter, 
     Ok(mark_paginated(lang, page.table(caption, &heads, found.iter().map(row).collect()), total))
 }
 
-/// Marks the last table as one page of `total` rows, if the database paginated it.
+/// If `total` is `Some`, marks the page's last table as already paginated by the database, with that many rows in all.
+/// Otherwise returns the page unchanged.
 fn mark_paginated(lang: Lang, page: Page, total: Option<usize>) -> Page {
     let search_hint = lang.t("筛选和排序限最近 2,000 条，更早的请按日期查询", "search and sorting cover the newest 2,000 rows");
     total.into_iter().fold(page, |page, rows| page.queried_in_database(Some(rows), &[], search_hint))
 }
 
-/// Adds the result of the latest ledger verification, and the button that starts one in the background.
+/// Adds to `page` the result of the latest integrity check of the audit log, and the button that starts a new check in the
+/// background.
 fn verified(console: &Console, lang: Lang, page: Page) -> Page {
     let last = console.verified.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let (style, text) = outcome(lang, last);
@@ -123,7 +125,8 @@ fn verified(console: &Console, lang: Lang, page: Page) -> Page {
     page.with(Form::post(lang.t("防篡改校验", "Verification"), "/console/ledger".to_owned(), Vec::new(), button))
 }
 
-/// Returns the style and the text that describe the latest verification.
+/// Returns the CSS class and the message that describe the latest integrity check of the audit log. `last` is `None` if none
+/// has run since the hub started.
 fn outcome(lang: Lang, last: Option<LedgerCheckState>) -> (&'static str, String) {
     match (last, lang) {
         (None, _) => ("", lang.t("防篡改校验：尚未进行", "Not verified since the hub started").to_owned()),
@@ -149,7 +152,8 @@ fn outcome(lang: Lang, last: Option<LedgerCheckState>) -> (&'static str, String)
     }
 }
 
-/// Handles `POST /console/ledger`: starts verifying the whole ledger in the background.
+/// Handles `POST /console/ledger`: starts an integrity check of the whole audit log in the background, unless one is already
+/// running.
 pub(in super::super) async fn check(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     if let Err(fault) = form.viewer.need(Permission::Audit) {
         return view::fault(&form.viewer, &fault);
@@ -172,7 +176,8 @@ pub(in super::super) async fn check(State(console): State<Arc<Console>>, form: S
     Redirect::to("/console/ledger").into_response()
 }
 
-/// Builds the cell that links to the accessed record or person. Exports have no links, so they show the ID instead.
+/// Builds the table cell that links to the record or person that an audit log entry says was viewed. With `is_file`, for an
+/// export, the cell shows the ID instead of a link.
 fn about(lang: Lang, row: &AuditRow, is_file: bool) -> Cell {
     let body: Value = serde_json::from_str(&row.body).unwrap_or_default();
     let id = &row.event_id;
@@ -190,7 +195,8 @@ pub(super) fn access_headings(lang: Lang) -> Vec<&'static str> {
     lang.t("时间|操作人|角色|内容|理由|凭证", "at|by|role|what|reason|proof").split('|').collect()
 }
 
-/// Builds the table row for an access to personal data.
+/// Builds the table row for an audit log entry about an access to personal data. `at` is its time in Unix milliseconds, `body`
+/// its JSON, and `proof` the displayed reference to the entry.
 pub(super) fn access_row(lang: Lang, at: i64, body: &str, proof: &str) -> Vec<Cell> {
     let body: Value = serde_json::from_str(body).unwrap_or_default();
     let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();

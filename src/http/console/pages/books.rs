@@ -23,7 +23,8 @@ use ledger::books;
 use model::{agreements::partner::Partner, clock};
 use verification::providers::{ProviderConfig, ProviderRegistry};
 
-/// Handles `GET /console/books?date=…`: shows the reconciliation of one day.
+/// Handles `GET /console/books?date=…`: shows one day's reconciliation of records by source system, verification queries by
+/// provider, and settlements by hospital or pharmacy. Without a valid date, shows the newest day that has data.
 pub(in super::super) async fn books(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let page = async {
@@ -34,7 +35,8 @@ pub(in super::super) async fn books(State(console): State<Arc<Console>>, viewer:
     show(&viewer, page.await.map_err(|error: db::Error| error.fault()))
 }
 
-/// Adds the table of deliveries that count as delivered but have not been fetched yet.
+/// Adds to `page` the table of partners with deliveries that count as delivered but are still unfetched, with their number and
+/// the age of the oldest.
 fn waiting(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapshot) -> Page {
     let row = |partner: &Partner| {
         let pickup = snapshot.pickups.get(&partner.slug).filter(|pickup| pickup.waiting > 0)?;
@@ -86,8 +88,8 @@ async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Resul
     Ok(page.table_or(lang.t("按业务系统", "By system"), &heads.split('|').take(shown).collect::<Vec<_>>(), rows.collect(), none))
 }
 
-/// Adds the table of that day's verification queries per provider, where sent = answered + failed + expired + cancelled +
-/// open.
+/// Adds to `page` the table of asset verification queries made on `date`, per data provider such as a bank: total, answered,
+/// failed or expired, other (cancelled or refused), and open.
 async fn queries(store: &Store, providers: &ProviderRegistry, lang: Lang, page: Page, date: &str) -> Result<Page, db::Error> {
     let from = clock::beginning_of(date).unwrap_or(0);
     let to = from + clock::DAY_MS;
@@ -125,7 +127,8 @@ async fn queries(store: &Store, providers: &ProviderRegistry, lang: Lang, page: 
     ))
 }
 
-/// Adds the table of that day's settlements per institution, with the open differences from the nightly reconciliation.
+/// Adds to `page` the table of medical assistance settlements on `date` per hospital or pharmacy, with the open differences
+/// from the nightly reconciliation.
 async fn settlements(store: &Store, lang: Lang, page: Page, date: &str) -> Result<Page, db::Error> {
     let open = settlement::open_differences_by_institution(store, date).await?;
     // Values are [settlements, aid, differences]. An institution may have differences but no settlements at the hub.

@@ -56,7 +56,8 @@ async fn count_matching(console: &Console, filter: &Filter) -> Result<i64, Fault
     Ok(dead_letters::count(&console.hub.store, filter, Selection::All).await.map_err(|error| error.fault())?.min(MAX_RECORDS))
 }
 
-/// Handles `POST /console/sights`: unmasks a few dead letters, or files an approval request.
+/// Handles `POST /console/sights`: shows the matching dead letters unmasked if there are at most `MAX_WITHOUT_APPROVAL`, and
+/// otherwise files a request for a second person's approval.
 pub(in super::super) async fn ask(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     match begin(&console, &form).await {
         Ok(Some(page)) => show(&form.viewer, Ok(page)),
@@ -65,7 +66,8 @@ pub(in super::super) async fn ask(State(console): State<Arc<Console>>, form: Sub
     }
 }
 
-/// Returns the unmasked page, or files an approval request and returns `None` if there are too many records.
+/// Builds the page that shows the dead letters selected by `form` unmasked, after writing each access to the audit log. If
+/// there are more than `MAX_WITHOUT_APPROVAL`, files an approval request instead and returns `None`.
 async fn begin(console: &Console, form: &SubmittedForm) -> Result<Option<Page>, Fault> {
     form.viewer.need(Permission::Unmask)?;
     let reason = redact_numbers(form.fields.reason()?);
@@ -79,7 +81,8 @@ async fn begin(console: &Console, form: &SubmittedForm) -> Result<Option<Page>, 
     plain(console, &form.viewer, &dead_letters, &reason).await.map(Some)
 }
 
-/// Handles `POST /console/sights/{id}`: shows the records of an approved request.
+/// Handles `POST /console/sights/{id}`: shows, unmasked, the dead letters covered by the viewer's approved unmask request,
+/// after writing each access to the audit log.
 pub(in super::super) async fn show_approved(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
@@ -95,8 +98,8 @@ pub(in super::super) async fn show_approved(
     show(&form.viewer, page.await)
 }
 
-/// Loads up to `limit` of the oldest dead letters created by the time `until`. Without that cutoff, newer ones would move up as
-/// these are replayed or discarded.
+/// Loads up to `limit` of the oldest dead letters that match `filter` and were created by `until`, in Unix milliseconds.
+/// Without that cutoff, newer dead letters would move up as older ones are replayed or discarded.
 async fn oldest(store: &Store, filter: Filter, limit: i64, until: i64) -> Result<Vec<Summary>, Fault> {
     let mut dead_letters =
         dead_letters::list(store, &Filter { limit: limit.min(MAX_RECORDS), ..filter }).await.map_err(|error| error.fault())?;
@@ -132,7 +135,8 @@ async fn plain(console: &Console, viewer: &Viewer, dead_letters: &[Summary], rea
     Ok(Page::new(caption).note("good", note).table(caption, &heads, dead_letters.iter().map(row).collect()))
 }
 
-/// Formats a dead letter's body as one line. Field names come from the schema if the body is a valid event.
+/// Formats a dead letter's body, unmasked, as one line of field names and values. Field names come from the dataset's schema if
+/// the body is a valid event.
 fn content(console: &Console, lang: Lang, bytes: &[u8]) -> String {
     let (record, schema) = match serde_json::from_slice::<Event>(bytes) {
         Ok(event) => (event.data.record.clone(), console.hub.registry.latest(&event.dataset())),

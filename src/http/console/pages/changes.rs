@@ -30,18 +30,18 @@ use ledger::line::LedgerRow;
 use model::{china::text::mask, event::PersonKey};
 
 /// Limits of one listing. It stops after about `MAX_DECISIONS` decisions province-wide, since each needs a division lookup, or
-/// after `PAGES` ledger pages of `LINES` rows.
+/// after `PAGES` audit log pages of `LINES` rows.
 const MAX_DECISIONS: usize = 250;
 const PAGES: usize = 40;
 const LINES: i64 = 500;
 
-/// Returns the console URL of a merge or split.
+/// Returns the console URL of the merge or split of persons that has this ID.
 pub(super) fn change_url(id: &str) -> String {
     format!("/console/changes/{}", url::form_urlencoded::byte_serialize(id.as_bytes()).collect::<String>())
 }
 
-/// Handles `GET /console/changes`: lists manual decisions. `?before=…` selects older ones, and `?key=…` the changes of one
-/// person.
+/// Handles `GET /console/changes`: lists officers' decisions to merge or split persons. `?before=…` selects older decisions,
+/// and `?key=…` lists all merges and splits of one person instead.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let page = match fields.get("key") {
@@ -51,8 +51,8 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
     show(&viewer, page)
 }
 
-/// Loads identity decisions before the ledger sequence number `before`, newest first. Also returns the cursor for older ones,
-/// if there may be any.
+/// Loads officers' decisions about person identity from the audit log, newest first, starting before row number `before` of the
+/// `operator` chain. Also returns the `before` value for older decisions, or `None` if the chain's start was reached.
 async fn decisions(store: &Store, mut before: i64) -> Result<(Vec<LedgerRow>, Option<i64>), db::Error> {
     let mut found = Vec::new();
     for _ in 0..PAGES {
@@ -67,7 +67,8 @@ async fn decisions(store: &Store, mut before: i64) -> Result<(Vec<LedgerRow>, Op
     Ok((found, (before > 1).then_some(before)))
 }
 
-/// Builds the page of recent manual merges and splits that the viewer may see.
+/// Builds the page of manual merges and splits of persons that the viewer may see, newest first, starting before the audit log
+/// row number `before`.
 async fn decisions_page(console: &Console, viewer: &Viewer, before: i64) -> Result<Page, Fault> {
     viewer.need(Permission::Decide)?;
     let (lang, store) = (viewer.lang, &console.hub.store);
@@ -101,8 +102,9 @@ async fn decisions_page(console: &Console, viewer: &Viewer, before: i64) -> Resu
     Ok(page.with(view::Part::Link { text, href: format!("/console/changes?before={older}") }))
 }
 
-/// Returns the label of a decision and the URL where it can be changed, or `None` if it is not listed. A decision about who
-/// owns an ID number links to its review task, which no other list shows.
+/// Returns the label of the identity decision in an audit log entry's `body` and the URL where it can be changed, or `None` for
+/// decisions that are not listed. A decision about who owns a resident ID number links to its review task, which no other list
+/// shows.
 fn decision_link(lang: Lang, body: &Value) -> Option<(&'static str, String)> {
     let are_two = body["persons"][0] != body["persons"][1];
     let is_claim = are_two && body["about"] == "number-held-by-other-name";
@@ -122,7 +124,7 @@ fn decision_link(lang: Lang, body: &Value) -> Option<(&'static str, String)> {
     Some((what, href))
 }
 
-/// Builds the page of all merges and splits of one person, including automatic ones.
+/// Builds the page of all merges and splits, including automatic ones, of the person with the person index key `key`.
 async fn of_person(console: &Console, viewer: &Viewer, key: &str) -> Result<Page, Fault> {
     viewer.need(Permission::Decide)?;
     check(console, viewer, &[key]).await?;
@@ -155,8 +157,8 @@ async fn check(console: &Console, viewer: &Viewer, persons: &[&str]) -> Result<(
     if any_in_scope(console, viewer, persons).await? { Ok(()) } else { Err(not_found()) }
 }
 
-/// Returns whether at least one of the persons is in the viewer's division. After a split across two counties, the officer
-/// can see only one of them.
+/// Returns whether at least one of `persons`, given by their person index keys, has a record in the viewer's administrative
+/// division. After a split across two counties, the officer can see only one of the two persons.
 async fn any_in_scope(console: &Console, viewer: &Viewer, persons: &[&str]) -> Result<bool, Fault> {
     let failed = |error: db::Error| error.fault();
     for person in persons {
@@ -168,12 +170,13 @@ async fn any_in_scope(console: &Console, viewer: &Viewer, persons: &[&str]) -> R
     Ok(false)
 }
 
-/// Handles `GET /console/changes/{id}`: shows a merge or split.
+/// Handles `GET /console/changes/{id}`: shows one merge or split of persons, with the form to undo it.
 pub(in super::super) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Path(id): Path<String>) -> Response {
     show(&viewer, detail_page(&console, &viewer, &id).await)
 }
 
-/// Builds the detail page: both persons, the decision and its reason, and the undo form unless later decisions depend on it.
+/// Builds the page of the merge or split `id`: the two persons, who decided and why, and the undo form unless later merges or
+/// splits depend on it.
 async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Page, Fault> {
     viewer.need(Permission::Decide)?;
     let (lang, service) = (viewer.lang, console.stewardship()?);
@@ -200,8 +203,8 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
     add_undo_section(console, lang, page, &change).await
 }
 
-/// Adds the undo form, or explains why undoing is not possible, for example by listing later decisions that must be undone
-/// first.
+/// Adds to `page` the form that undoes a merge or split of persons. If it is already undone, cannot be undone, or later changes
+/// must be undone first, adds a link or an explanation instead.
 async fn add_undo_section(console: &Console, lang: Lang, page: Page, change: &Change) -> Result<Page, Fault> {
     if !change.undone.is_empty() {
         return Ok(page.with(view::Part::Link {
@@ -256,7 +259,8 @@ async fn add_undo_section(console: &Console, lang: Lang, page: Page, change: &Ch
     Ok(page.with(Form::post(caption, change_url(&change.id), vec![Input::reason(lang)], button)))
 }
 
-/// Builds one row for each of the two persons, with masked names, person key and record count.
+/// Builds one table row for each of the two persons of a merge or split, with masked names, person index key and number of
+/// source records.
 async fn person_rows(console: &Console, lang: Lang, change: &Change) -> Result<Vec<Vec<Cell>>, Fault> {
     let index = &console.stewardship()?.index;
     let failed = |error: db::Error| error.fault();
@@ -281,7 +285,7 @@ async fn person_rows(console: &Console, lang: Lang, change: &Change) -> Result<V
     Ok(vec![row(&change.person_key, first), row(&change.other_key, second)])
 }
 
-/// Handles `POST /console/changes/{id}`: undoes a merge or split.
+/// Handles `POST /console/changes/{id}`: undoes a merge or split of persons, and redirects to the change that undid it.
 pub(in super::super) async fn undo(State(console): State<Arc<Console>>, Path(id): Path<String>, form: SubmittedForm) -> Response {
     match undo_change(&console, &form, &id).await {
         Ok(done) => Redirect::to(&change_url(&done)).into_response(),

@@ -38,8 +38,8 @@ const ID_SUFFIX_LEN: usize = 4;
 /// Number of events per ledger query when looking up divisions.
 const EVENTS_PER_QUERY: usize = 1_000;
 
-/// Splits a search term into a name and the end of an ID number. Accepts `王芳0053`, `王芳 005X`, and `王芳＋0053` as suggested in
-/// the page header.
+/// Splits a search term into a name and the last four characters of a resident ID number, or returns `None` if it has another
+/// form. Accepts `王芳0053`, `王芳 005X`, and `王芳＋0053` as suggested in the page header.
 pub(super) fn parse_name_and_suffix(term: &str) -> Option<(String, String)> {
     let term = compact_upper(&normalize_input(term), 80);
     let count = term.chars().count();
@@ -53,8 +53,8 @@ pub(super) fn parse_name_and_suffix(term: &str) -> Option<(String, String)> {
     (digits && last && named).then(|| (name.to_owned(), end))
 }
 
-/// Handles `GET /console/citizens`: shows the search form, or with `?key=…` (linked from records and alerts) a person's
-/// masked file.
+/// Handles `GET /console/citizens`: shows the person search form. With `?key=…`, a person index key as linked from records and
+/// alerts, shows that citizen's file masked: identity, benefits, data sharing, access history and corrections.
 pub(in super::super) async fn citizen(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -89,7 +89,8 @@ pub(super) fn search_page(viewer: &Viewer, term: &str) -> Result<Page, Fault> {
     Ok(Page::new(lang.t("服务对象档案", "Citizen file")).note("", note).with(form))
 }
 
-/// Handles `POST /console/citizens`: searches for a person or unmasks a file. Both need a reason.
+/// Handles `POST /console/citizens`: finds a person by resident ID number, by name and the number's last four characters, or by
+/// person index key, and shows their file unmasked. The user must give a reason, which is written to the audit log.
 pub(in super::super) async fn unmask_citizen(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     show(&form.viewer, search_or_unmask(&console, &form).await)
 }
@@ -135,7 +136,8 @@ async fn search_or_unmask(console: &Console, form: &SubmittedForm) -> Result<Pag
     }
 }
 
-/// Builds the page for choosing between several matching persons, and audits each of them.
+/// Builds the page for choosing between several persons who match a search, with masked names. First writes an access to each
+/// person, with `reason`, to the audit log.
 async fn namesakes_page(console: &Console, viewer: &Viewer, keys: &[PersonKey], reason: &str) -> Result<Page, Fault> {
     let (lang, keys): (Lang, Vec<&str>) = (viewer.lang, keys.iter().map(PersonKey::as_str).collect());
     let accesses =
@@ -205,13 +207,15 @@ async fn file(console: &Console, viewer: &Viewer, key: &str, reason: Option<&str
     corrections(console, lang, page, &keys).await.map_err(failed)
 }
 
-/// Returns all keys of a person as a JSON `{rows}` argument for SQL. Data from before a merge is stored under the old keys.
+/// Returns all person index keys of the person `key`, including those from before merges, as a JSON `{rows}` argument for SQL.
+/// Data from before a merge is stored under the old keys.
 pub(super) async fn keys_of(store: &Store, key: &str) -> Result<String, db::Error> {
     let keys = all_keys(store, key).await?;
     Ok(json_ids(keys.iter().map(String::as_str)))
 }
 
-/// Returns whether any record of the person is in the viewer's division. `keys` comes from [`keys_of`].
+/// Returns whether a person has any record in the viewer's administrative division, which is always true for a province-wide
+/// viewer. `keys` holds the person's index keys, from [`keys_of`].
 pub(super) async fn in_scope(console: &Console, viewer: &Viewer, keys: &str) -> Result<bool, db::Error> {
     if viewer.division.is_empty() {
         return Ok(true);
@@ -219,8 +223,8 @@ pub(super) async fn in_scope(console: &Console, viewer: &Viewer, keys: &str) -> 
     has_a_record(&console.hub.store, keys, |division| viewer.sees(division)).await
 }
 
-/// Returns whether any event of the person has a division that satisfies `is_visible`. All events are checked, because after a
-/// move only the latest may belong to the new county.
+/// Returns whether any event about the person with the index keys `keys` (JSON) has a division code that satisfies
+/// `is_visible`. All events are checked, because after a move only the latest may belong to the new county.
 async fn has_a_record(store: &Store, keys: &str, is_visible: impl Fn(&str) -> bool) -> Result<bool, db::Error> {
     let event_ids = ledger::repository::arrival::events_with_records_of_persons(store, keys).await?;
     for page in event_ids.chunks(EVENTS_PER_QUERY) {

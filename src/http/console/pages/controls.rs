@@ -20,7 +20,8 @@ use db::Store;
 use errors::Fault;
 use settings::keys::Keys;
 
-/// Checks that the viewer is a province-wide operator. This is required because a system or receiver serves all divisions.
+/// Checks that the viewer is a province-wide operator, who alone may pause, resume or poll, because a source system or partner
+/// serves all divisions.
 fn allowed(viewer: &Viewer) -> Result<(), Fault> {
     viewer.need(Permission::Replay)?;
     if viewer.division.is_empty() { Ok(()) } else { Err(Fault::new(FORBIDDEN, "this needs a province-wide account")) }
@@ -37,7 +38,8 @@ async fn is_failing(store: &Store, slug: &str) -> Result<bool, Fault> {
     adapter::repository::polling::latest_poll_failed(store, slug).await.map_err(|error| error.fault())
 }
 
-/// Builds the control forms that the viewer may use now. `is_polled` is true for a polled source and false for a push source.
+/// Builds the forms that the viewer may use now to pause, resume or immediately poll the source system or partner `slug`.
+/// `is_polled` is true only for a source that the hub polls. The list is empty unless the viewer is a province-wide operator.
 pub(super) async fn forms(
     store: &Store,
     viewer: &Viewer,
@@ -92,15 +94,16 @@ pub(super) async fn control_receiver(
     answer(&console, &form, PauseTarget::Partner, &slug, &title).await
 }
 
-/// Runs the command and shows the result on its own page. The system's or receiver's page is refreshed only every two seconds
-/// and would still show the old state.
+/// Runs the submitted pause, resume or poll command for the source system or partner `slug`, and shows the result on a separate
+/// page. The source's or partner's own page is refreshed only every two seconds and would still show the old state.
 async fn answer(console: &Console, form: &SubmittedForm, subject: PauseTarget, slug: &str, title: &str) -> Response {
     let result = run_command(&console.hub.store, &console.hub.keys, form, subject, slug).await;
     let back = Part::Link { text: form.viewer.lang.t("返回", "Back").to_owned(), href: page_url(subject, slug) };
     show(&form.viewer, result.map(|text| Page::new(title).note("", text).with(back)))
 }
 
-/// Runs the submitted command and returns the result message.
+/// Pauses, resumes or polls the source system or partner `slug`, as the form's `deed` field says, and returns the localized
+/// result message. A source whose last poll failed is not polled.
 async fn run_command(
     store: &Store,
     keys: &Keys,

@@ -8,18 +8,20 @@ use super::super::{
     view,
 };
 
-/// Returns who made a decision. It is in `by`, in `who` for CLI actions, or before the reason for identity decisions.
+/// Returns who made the decision in an audit log entry's `body`: the field `by`, `who` for CLI actions, or the name that starts
+/// `reason` for identity decisions. Returns an empty string if there is none.
 pub(super) fn decided_by(body: &Value) -> &str {
     let from_reason = || body["reason"].as_str()?.split_once(": ").map(|(by, _)| by);
     body["by"].as_str().or_else(|| body["who"].as_str()).or_else(from_reason).unwrap_or_default()
 }
 
-/// Localizes a decision's reason, which may name a second approver.
+/// Translates the "; approved by" phrase that names a second approver in a decision's reason. The rest of the text is
+/// unchanged.
 pub(super) fn reason(lang: Lang, text: &str) -> String {
     text.replace("; approved by ", lang.t("；批准人：", "; approved by "))
 }
 
-/// Returns the display name of the decision in a ledger entry of type `kind`.
+/// Returns the display name of the manual decision in an audit log entry, given the entry's `kind` and JSON `body`.
 pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
     let what = body["decision"].as_str().unwrap_or(kind);
     match chinese_label(what) {
@@ -30,7 +32,8 @@ pub(super) fn what(lang: Lang, kind: &str, body: &Value) -> String {
     }
 }
 
-/// Returns the Chinese label of a decision that is identified by its name alone.
+/// Returns the Chinese label of a decision name from the audit log, such as `account-add`. Returns `None` if the name is
+/// unknown or its label depends on other fields of the entry.
 fn chinese_label(what: &str) -> Option<&'static str> {
     Some(match what {
         "taken" => "接办预警",
@@ -95,13 +98,14 @@ fn chinese_label(what: &str) -> Option<&'static str> {
     })
 }
 
-/// Returns the label for the outcome of the review task in a ledger entry.
+/// Returns the display label for `decision`, the outcome of the identity review task that an audit log entry's `body`
+/// describes.
 pub(super) fn review_entry_label(lang: Lang, decision: &str, body: &Value) -> String {
     review_outcome_label(lang, decision, body["about"].as_str().unwrap_or_default(), body["persons"][0] == body["persons"][1])
 }
 
-/// Returns the label for the outcome of a review task of type `kind`. `about_one` is true if the task concerns one person's
-/// record and not two persons.
+/// Returns the display label for `decision`, the outcome of an identity review task of type `kind`. `about_one` is true if the
+/// task concerns one person's record and not two persons.
 pub(super) fn review_outcome_label(lang: Lang, decision: &str, kind: &str, about_one: bool) -> String {
     let zh = match (decision, about_one) {
         ("accepted" | "rejected", _) if kind == "number-emptied" => "认定原证件号无误",
@@ -118,8 +122,8 @@ pub(super) fn review_outcome_label(lang: Lang, decision: &str, kind: &str, about
     lang.t(zh, decision).to_owned()
 }
 
-/// Returns the account, system or receiver that an entry concerns, as a suffix for the decision label. `system` is the
-/// entry's system.
+/// Returns the name of the account, source system or partner that an audit log entry concerns, as a suffix for the decision
+/// label, or `None` if it names none. `system` is the entry's source system, which is empty for a partner.
 pub(super) fn target_suffix(console: &Console, lang: Lang, system: &str, body: &Value) -> Option<String> {
     let name = if body["who"].is_null() {
         account(lang, body)?
@@ -133,8 +137,8 @@ pub(super) fn target_suffix(console: &Console, lang: Lang, system: &str, body: &
     Some(format!("{}{name}{which}", lang.t("：", ": ")))
 }
 
-/// Returns the IDs that any other entry concerns (persons, a record, an alert or a settlement), as a suffix for the decision
-/// label.
+/// Returns the IDs of the persons, record, alert or settlement that an audit log entry concerns, as a suffix for the decision
+/// label. Returns `None` if the entry has no such ID.
 pub(super) fn id_suffix(lang: Lang, event_id: &str, body: &Value) -> Option<String> {
     let mut persons: Vec<&str> = body["persons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     persons.dedup();
@@ -142,7 +146,8 @@ pub(super) fn id_suffix(lang: Lang, event_id: &str, body: &Value) -> Option<Stri
     (!of.is_empty()).then(|| format!("{}{of}", lang.t("：", ": ")))
 }
 
-/// Describes the changed account, with its role and division if the entry has them.
+/// Describes the console account that an audit log entry's `body` concerns: its name, and its role and division if present.
+/// Returns `None` if the entry names no account.
 fn account(lang: Lang, body: &Value) -> Option<String> {
     let role = body["role"].as_str().filter(|role| !role.is_empty()).map(|role| localized_term(lang, role));
     let division_label =

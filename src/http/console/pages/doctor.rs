@@ -29,7 +29,7 @@ pub(in super::super) struct DoctorRun {
     pub(in super::super) findings: Vec<Finding>,
 }
 
-/// Handles `GET /console/doctor`: shows the latest findings.
+/// Handles `GET /console/doctor`: shows the hub's health and the findings of the latest run of the diagnostic checks.
 pub(in super::super) async fn doctor(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
     let page = async {
         viewer.need(Permission::Inspect)?;
@@ -69,8 +69,8 @@ struct SubjectName {
     name: String,
 }
 
-/// Builds the table row of a finding. Findings are in English, so Chinese pages use the manual's text for the code and
-/// collapse the original for engineers.
+/// Builds the table row for one finding of the diagnostic checks. Findings are in English, so Chinese pages use the manual's
+/// text for the error code and collapse the original for engineers.
 fn row(lang: Lang, finding: &Finding, names: &[SubjectName]) -> Vec<Cell> {
     let code = finding.code.to_string();
     let mut row = vec![Cell::health(lang, Health::from_status(finding.status)), category(lang, finding).into()];
@@ -89,8 +89,8 @@ fn row(lang: Lang, finding: &Finding, names: &[SubjectName]) -> Vec<Cell> {
     row
 }
 
-/// Returns the display name of the first source or partner that a finding mentions, in backticks or in a file path. Bare
-/// words are ignored, because a slug such as `marriage` is also an ordinary word.
+/// Returns the display name of the first source system or partner in `names` that a diagnostic finding mentions, in backticks
+/// or in a file path. Bare words are ignored, because a slug such as `marriage` is also an ordinary word.
 fn subject<'a>(finding: &Finding, names: &'a [SubjectName]) -> Option<&'a str> {
     let is_source = match finding.category {
         Category::Sources | Category::Adapters => true,
@@ -125,7 +125,8 @@ fn category(lang: Lang, finding: &Finding) -> String {
     lang.t(zh, name).to_owned()
 }
 
-/// Handles `POST /console/doctor`: runs the checks and stores the findings.
+/// Handles `POST /console/doctor`: runs the diagnostic checks on the running hub, keeps the findings in memory and redirects to
+/// them. If a run is in progress, waits for that run instead.
 pub(in super::super) async fn examine(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     if let Err(fault) = form.viewer.need(Permission::Inspect) {
         return view::fault(&form.viewer, &fault);

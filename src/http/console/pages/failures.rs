@@ -60,7 +60,8 @@ pub(super) fn group_url(group: &Group, division: Option<&str>) -> String {
     format!("/console/failures/group?{}", query.finish())
 }
 
-/// Handles `GET /console/failures`: lists the dead letter groups.
+/// Handles `GET /console/failures`: lists the dead letters in groups by error code, source system or partner, dataset, stage
+/// and state, together with pending approval requests.
 pub(in super::super) async fn groups(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     show(&viewer, groups_page(&console, &viewer, &fields).await)
@@ -119,7 +120,8 @@ async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Res
     Ok(page.table_or(lang.t("按种类", "By kind"), &heads, rows, none).note_limit_if(lang, is_truncated))
 }
 
-/// Returns whether a group matches the stage filter, which links from the topology page use.
+/// Returns whether a group of dead letters failed in the pipeline stage that `filter` selects, or true if it selects none.
+/// Links from the topology page set this filter.
 fn is_listed(group: &Group, filter: &Filter) -> bool {
     filter.stage.as_ref().is_none_or(|stage| *stage == group.stage)
 }
@@ -189,7 +191,8 @@ fn explained(lang: Lang, page: Page, code: &str) -> Page {
     )
 }
 
-/// Handles `POST /console/failures/replay`: replays a group, or files an approval request if it is large.
+/// Handles `POST /console/failures/replay`: replays a group of dead letters. If there are more than `FOUR_EYES_ABOVE`, files a
+/// request for a second person's approval instead.
 pub(in super::super) async fn replay(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     answer(&form.viewer, request_replay(&console, &form).await)
 }
@@ -213,8 +216,8 @@ async fn request_replay(console: &Console, form: &SubmittedForm) -> Result<(), F
     send(console, &dead_letters, &format!("{}: {reason}", form.viewer.name)).await
 }
 
-/// Returns the IDs of the replayable dead letters that match the filter. Fails if their number is zero or differs from
-/// `shown`.
+/// Returns the IDs of the replayable dead letters that match the filter. Fails if there are none, or their number differs from
+/// `shown`, the count that the user saw.
 pub(super) async fn replayable_as_shown(console: &Console, filter: &Filter, shown: i64) -> Result<Vec<String>, Fault> {
     let dead_letters = replay::replayable(&console.hub.store, filter).await.map_err(|error| error.fault())?;
     let count = i64::try_from(dead_letters.len()).unwrap_or(i64::MAX);
@@ -237,7 +240,7 @@ async fn send(console: &Console, dead_letters: &[String], reason: &str) -> Resul
     Ok(())
 }
 
-/// Handles `POST /console/failures/stop`: stops all running replays.
+/// Handles `POST /console/failures/stop`: stops all running dead letter replays. It needs a province-wide operator.
 pub(in super::super) async fn stop(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     let result = async {
         form.viewer.need(Permission::Replay)?;

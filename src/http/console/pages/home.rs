@@ -34,7 +34,7 @@ pub(in super::super) async fn home_page(State(console): State<Arc<Console>>, vie
     show(&viewer, page.map_err(|error| error.fault()))
 }
 
-/// Fallback for unknown paths under `/console/`.
+/// Responds with the console's 404 page to an unknown path under `/console/`.
 pub(in super::super) async fn no_page(viewer: Viewer) -> Response {
     let lang = viewer.lang;
     let text = lang.t("请检查网址，或从菜单进入。", "Check the address, or choose from the menu.");
@@ -176,7 +176,8 @@ async fn summary_cards(
     Ok(all)
 }
 
-/// Adds the health table: the first problems by name, followed by a summary line.
+/// Adds the home page's health table: up to `MAX_NAMED` current health problems by name, the number of any others, and a
+/// summary line.
 fn health(console: &Console, lang: Lang, snapshot: &DashboardSnapshot, page: Page) -> Page {
     let summary = HealthSummary::of(console, lang, snapshot);
     let row = |one: &super::super::verdict::HealthProblem| {
@@ -227,7 +228,8 @@ fn money(console: &Console, lang: Lang, alerts: &[AlertTotals]) -> Part {
     Part::Shares { caption, bars: sums.into_iter().map(bar).collect() }
 }
 
-/// Handles `POST /console/find`, the search box in every page header.
+/// Handles `POST /console/find`, the search box in every page header. A term that identifies a person opens the prefilled
+/// person search form, which is audited. Any other term searches for records.
 pub(in super::super) async fn find(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     let term = form.fields.get("q");
     // An ID or phone number, or a name with the end of an ID number, goes to the audited person search.
@@ -237,7 +239,8 @@ pub(in super::super) async fn find(State(console): State<Arc<Console>>, form: Su
     super::records::search_page(&console, &form.viewer, term).await
 }
 
-/// Handles `POST /console/filter`: redirects to the table's page with the search term encrypted in the URL.
+/// Handles `POST /console/filter`, a table's search box: redirects back to the table's page with the search term encrypted in
+/// the URL. Resident ID numbers and mobile numbers are rejected.
 pub(in super::super) async fn filter(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     let (page, term) = (super::login::safe_return_path(form.fields.get("page")), form.fields.get("find"));
     if let Err(fault) = super::super::access::refuse_personal(term) {

@@ -7,7 +7,8 @@ use super::super::{
     view::{Cell, Part, Table},
 };
 
-/// Localizes the parts of a catalogue page. In Chinese, only the tables are kept.
+/// Translates the parts of a data catalogue page, which is generated in English. For Chinese, keeps and translates only the
+/// tables. For English, returns the parts unchanged.
 pub(super) fn localize_parts(console: &Console, lang: Lang, parts: Vec<Part>) -> Vec<Part> {
     if lang == Lang::En {
         return parts;
@@ -35,7 +36,8 @@ fn chinese(console: &Console, table: Table) -> Table {
     Table { caption, heads, rows: table.rows.iter().map(row).collect(), ..Table::default() }
 }
 
-/// Translates a cell according to its column `head`. `table` is the first column's heading, which identifies the table.
+/// Translates a cell of a data catalogue table into Chinese, according to its column heading `head`. `table` is the first
+/// column's heading, which identifies the table.
 fn translate_cell(console: &Console, table: &str, head: &str, text: &str) -> String {
     let dataset = |name: &str| console.dataset(Lang::Zh, name.split('/').next().unwrap_or_default());
     match head {

@@ -47,8 +47,8 @@ pub(in super::super) async fn page(State(console): State<Arc<Console>>, request:
     render(&viewer, &page, StatusCode::OK)
 }
 
-/// Builds the login page. `then` is the page to open afterwards. The flags add the OIDC link, the notice that no account
-/// exists, and the failed login notice.
+/// Builds the login page. `then` is the page to open afterwards. `provider` adds the OIDC login link, `no_accounts` the notice
+/// that no account exists yet, and `failed` the notice of a failed login.
 fn login_page(lang: Lang, then: &str, provider: bool, no_accounts: bool, failed: bool) -> Page {
     let mut page = Page::new(lang.t("登录", "Log in"));
     if provider {
@@ -110,7 +110,8 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
     }
 }
 
-/// Verifies the submitted credentials and returns the token of the new session.
+/// Verifies the submitted account name, password and TOTP code, subject to the login rate limit, and returns the cookie token
+/// of the new session.
 async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
     console.admit_login()?;
     let secret = fields.get("password");
@@ -124,7 +125,8 @@ async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
     account::start_session(&console.hub.store, &console.hub.keys, &name, &verified_hash).await
 }
 
-/// Builds the response that sets the session cookie and redirects to `then`.
+/// Builds the response that sets the session cookie to `token` and redirects to `then`. `secure` is the cookie attribute `;
+/// Secure`, or empty.
 pub(super) fn session_redirect(secure: &str, token: &str, then: &str) -> Response {
     let cookie = format!("{COOKIE}={token}; Path=/console; HttpOnly; SameSite=Lax; Max-Age={LIFE_SECONDS}{secure}");
     (StatusCode::SEE_OTHER, [(header::SET_COOKIE, cookie), (header::LOCATION, then.to_owned())]).into_response()

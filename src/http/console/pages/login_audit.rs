@@ -8,7 +8,8 @@ use super::super::{
     view::Cell,
 };
 
-/// Returns the account and outcome cells for the JSON body of a login entry.
+/// Returns two table cells, the account name and the localized outcome, for the JSON `body` of an audit log entry about a login
+/// or logout.
 pub(super) fn cells(lang: Lang, body: &str) -> [Cell; 2] {
     let body: Value = serde_json::from_str(body).unwrap_or_default();
     let outcome = body["outcome"].as_str().unwrap_or_default();

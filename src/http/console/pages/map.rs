@@ -76,8 +76,9 @@ static OTHERS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
     all.filter(|(digits, _)| COUNTIES.iter().all(|county| county.digits != *digits)).collect()
 });
 
-/// Lays out the selected [`OTHERS`] in rows below the grid. An empty row keeps them from looking like the south of the
-/// province. A new county code is not merged into the old code's tile, because lists and permissions go by code.
+/// Returns map tiles, in rows below the county grid, for the divisions in [`OTHERS`] whose code satisfies `is_wanted`. An empty
+/// row keeps them from looking like the south of the province. A new county code is not merged into the old code's tile,
+/// because lists and permissions go by code.
 fn extra_tiles(is_wanted: impl Fn(&str) -> bool) -> Vec<County> {
     let wanted = OTHERS.iter().filter(|(digits, _)| is_wanted(digits));
     let county = |(index, (digits, name)): (i32, &(String, String))| County {
@@ -89,7 +90,8 @@ fn extra_tiles(is_wanted: impl Fn(&str) -> bool) -> Vec<County> {
     (0..).zip(wanted).map(county).collect()
 }
 
-/// Builds the tile map and the table rows for the counties that the viewer may see.
+/// Builds the tile map of open alerts and dead letters per county, and table rows with the same numbers, for the counties that
+/// the viewer may see.
 pub(super) fn counties(viewer: &Viewer, snapshot: &DashboardSnapshot) -> (Part, Vec<Vec<Cell>>) {
     let (lang, dead_letters) = (viewer.lang, &snapshot.throughput.letters.divisions);
     let (mut tiles, mut rows) = (Vec::new(), Vec::new());
@@ -123,7 +125,8 @@ pub(super) fn counties(viewer: &Viewer, snapshot: &DashboardSnapshot) -> (Part, 
     (Part::Map { caption, width: GRID_SIZE.0 * TILE_SIZE.0, height: grid_rows * TILE_SIZE.1, tiles }, rows)
 }
 
-/// Returns a label that fits on a tile: the name, an abbreviation, or the code.
+/// Returns a label for a county that fits on a map tile: the short form for an autonomous county, else its name if that has at
+/// most five characters, else its code `digits`.
 fn short(name: &str, digits: &str) -> String {
     if name.ends_with("自治县") {
         // Use the common short forms: 前郭县, 长白县, 伊通县.

@@ -33,7 +33,8 @@ pub(super) const REFRESH_SECONDS: u32 = 10;
 /// Slugs of the receivers that take part in medical assistance settlement.
 const MEDICAL: [&str; 3] = ["hospitals", "pharmacies", "basic-insurance"];
 
-/// Handles `GET /console/monitor`: shows the monitoring page, which refreshes itself if `auto_refresh` is set.
+/// Handles `GET /console/monitor`: shows the hub's health, throughput, queue backlogs and storage usage. With the query
+/// parameter `again`, the page reloads itself every `REFRESH_SECONDS`.
 pub(in super::super) async fn overview(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -91,7 +92,8 @@ fn compose(
     page.with(counties(viewer, snapshot).0)
 }
 
-/// Adds the table of storage usage and daily growth.
+/// Adds the table of the size and daily growth of the database, the audit log archive and the data lake. Adds nothing if
+/// `usage` has no measurements.
 fn storage_table(lang: Lang, page: Page, usage: &BTreeMap<String, StorageUsage>) -> Page {
     let name = |kind: &str| match kind {
         "store" => lang.t("数据库", "store"),
@@ -122,7 +124,7 @@ fn size(bytes: i64) -> String {
     }
 }
 
-/// Builds a bar chart with one bar per hour. The last hour is incomplete.
+/// Builds a bar chart with one bar per hour, whose value `of` selects from that hour's traffic. The last hour is incomplete.
 fn hourly_chart(caption: &str, hours: &[HourlyTraffic], of: fn(&HourlyTraffic) -> i64) -> Part {
     let highest = hours.iter().map(of).max().unwrap_or_default().max(1);
     let clock = |hour: &HourlyTraffic| format_timestamp(hour.start).get(5..16).unwrap_or_default().to_owned();
@@ -185,7 +187,7 @@ fn sums(lang: Lang, viewer: &Viewer, snapshot: &DashboardSnapshot) -> Part {
     Part::Pairs { caption: lang.t("全省", "The province").to_owned(), rows }
 }
 
-/// Returns the display name in Chinese, or the CLI slug in English.
+/// Returns `name` on Chinese pages, and `slug`, the identifier that the CLI uses, on English pages.
 pub(super) fn name(lang: Lang, name: &str, slug: &str) -> String {
     lang.t(name, slug).to_owned()
 }

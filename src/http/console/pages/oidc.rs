@@ -28,7 +28,8 @@ use sources::http_push::body::read_limited;
 /// Name of the cookie that holds the login state while the browser is at the provider.
 const COOKIE: &str = "civilhub_oidc";
 
-/// Handles `GET /console/login/oidc?page=/console/…`: redirects to the provider.
+/// Handles `GET /console/login/oidc?page=/console/…`: starts an OIDC login by setting the login state cookie and redirecting to
+/// the identity provider.
 pub(in super::super) async fn begin(State(console): State<Arc<Console>>, request: Request) -> Response {
     let (parts, _) = request.into_parts();
     let fields = Fields::parse(parts.uri.query().unwrap_or_default().as_bytes());
@@ -53,14 +54,15 @@ fn redirect_uses_tls(console: &Console) -> bool {
     console.provider.as_ref().is_some_and(Provider::redirect_uses_tls)
 }
 
-/// Returns the `Secure` attribute for the state cookie. A login may start on a plain HTTP page even if it returns over TLS,
-/// and the browser would drop a `Secure` cookie there.
+/// Returns `; Secure` or an empty string, as the attribute for the OIDC login state cookie. A login may start on a plain HTTP
+/// page even if it returns over TLS, and the browser would drop a `Secure` cookie there.
 fn state_cookie_secure(headers: &HeaderMap, redirect_uses_tls: bool) -> &'static str {
     let is_plain = headers.get(header::REFERER).is_some_and(|page| page.as_bytes().starts_with(b"http:"));
     secure(headers, redirect_uses_tls && !is_plain)
 }
 
-/// Renders a short error page, and logs errors that an operator can fix. These errors contain no token or personal data.
+/// Renders a short error page for a failed OIDC login, and logs the error if an operator can fix it. These errors contain no
+/// token or personal data.
 fn failed(parts: &Parts, error: &Fault) -> Response {
     if matches!(error.code, NO_PROVIDER | TOKEN | NO_ACCOUNT | WRONG_ACCOUNT) {
         tracing::warn!(reason = %error, "an OIDC login failed");
@@ -105,7 +107,8 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
     Ok((token, safe_return_path(&login.page)))
 }
 
-/// Returns the provider's logout URL for the encrypted ID token `sealed`.
+/// Decrypts the session's ID token `sealed` and returns the URL that logs its user out at the OIDC provider. Returns `None` if
+/// decryption fails or the provider offers no logout URL.
 pub(super) async fn provider_logout_url(console: &Console, provider: &Provider, sealed: &str) -> Option<String> {
     let token = String::from_utf8(console.hub.keys.open(sealed)?).ok()?;
     provider.logout_url(&token).await

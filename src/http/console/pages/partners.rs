@@ -56,7 +56,8 @@ async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
     Ok(page.table(lang.t("对接单位", "Partners"), &heads.split('|').collect::<Vec<_>>(), rows))
 }
 
-/// Describes a partner's pickup status. Lake and webhook deliveries count as received on delivery.
+/// Describes whether a partner has fetched its deliveries, and how many are waiting. Data lake and webhook deliveries count as
+/// received on delivery.
 fn pickup_text(lang: Lang, partner: &Partner, pickup: Option<&PickupStatus>) -> String {
     match (partner.endpoint(), pickup) {
         (_, Some(pickup)) => pickup.text(lang),

@@ -40,7 +40,8 @@ fn password_form(lang: Lang) -> Page {
     Page::new(title).with(Form::post(title, "/console/password".to_owned(), inputs, lang.t("修改", "Change it"))).width("half")
 }
 
-/// Handles `POST /console/password`: changes the password.
+/// Handles `POST /console/password`: changes the user's own password after checking the old password and a TOTP code, and ends
+/// their other sessions.
 pub(in super::super) async fn change(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     let lang = form.viewer.lang;
     match apply_change(&console, &form).await {

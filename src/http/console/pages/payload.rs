@@ -31,7 +31,7 @@ pub(super) enum PayloadSide {
 /// One stored body of a record.
 pub(super) struct Payload {
     pub side: PayloadSide,
-    /// The evidence reference (`proof`) of the trace step that this payload belongs to.
+    /// The reference (`proof`) to the audit log row or dead letter of the trace step that this payload belongs to.
     pub step: String,
     /// Whether the copy was actually delivered.
     delivered: bool,
@@ -71,14 +71,15 @@ impl Payload {
         }
     }
 
-    /// Returns the ID of the event under which the source's data is stored. For a duplicate, this is the original event.
+    /// Returns the event ID inside this payload, which for a duplicate is the original event's ID. Returns `None` for a
+    /// partner's copy, or if the payload is not an event.
     pub fn stored_event_id(&self) -> Option<String> {
         let body: Value =
             serde_json::from_slice(&self.bytes).ok().filter(|_| self.is_event && self.side == PayloadSide::Before)?;
         body["id"].as_str().map(str::to_owned)
     }
 
-    /// Returns the record without its event envelope.
+    /// Returns the record in this payload as JSON, without its event envelope. Returns null if the payload is not JSON.
     pub fn record(&self) -> Value {
         let mut body: Value = serde_json::from_slice(&self.bytes).unwrap_or_default();
         let record = body.pointer_mut("/data/record").filter(|_| self.is_event).map(Value::take);
@@ -86,7 +87,9 @@ impl Payload {
     }
 }
 
-/// Loads all payloads held for an event, with the source's data first.
+/// Loads every body that the hub still stores for `event`, with the source's data first: dead letters, the record's latest
+/// version, the fields kept for supervision rules, and delivered copies. `object` identifies the record across versions, and is
+/// derived from `steps` if empty.
 pub(super) async fn load_payloads(
     console: &Console,
     event: &str,
@@ -143,7 +146,8 @@ pub(super) fn left_out(lang: Lang, steps: &[TraceStep]) -> Option<String> {
     })
 }
 
-/// Derives a record's object ID from its `received` ledger entry.
+/// Derives the ID that identifies an event's record across its versions, from the `received` audit log entry in `steps`.
+/// Returns an empty string if there is no such entry.
 async fn derive_object_id(console: &Console, event: &str, steps: &[TraceStep]) -> Result<String, Error> {
     let Some(step) = steps.iter().find(|step| step.what == "received") else { return Ok(String::new()) };
     let subject = without_groups(step.detail["subject"].as_str().unwrap_or_default());
@@ -152,7 +156,8 @@ async fn derive_object_id(console: &Console, event: &str, steps: &[TraceStep]) -
     Ok(object_of(event, &format!("/systems/{}", step.system), &schema, &subject))
 }
 
-/// Builds the payloads of a dead letter: its body and, if it failed in routing, the copy that each receiver would get.
+/// Builds the payloads to display for a dead letter: its decrypted body `bytes` and, if it failed in routing, the copy that
+/// each partner would get under today's agreements.
 fn dead_letter_payloads(console: &Console, dead_letter: DeadLetterBody, bytes: Vec<u8>) -> Vec<Payload> {
     let DeadLetterBody { id, stage, subscription, code, .. } = dead_letter;
     let is_event = dead_letters::is_event(&code, &stage);
@@ -174,7 +179,7 @@ fn dead_letter_payloads(console: &Console, dead_letter: DeadLetterBody, bytes: V
         .collect()
 }
 
-/// Loads the delivered copies that are still stored.
+/// Loads the copies sent to partners by the deliveries in a record's trace `steps`, skipping copies that are no longer stored.
 async fn delivered(console: &Console, steps: &[TraceStep]) -> Result<Vec<Payload>, Error> {
     let (store, keys) = (&console.hub.store, &console.hub.keys);
     let ids: Vec<&str> = steps.iter().filter_map(|step| step.detail["delivery"].as_str()).collect();

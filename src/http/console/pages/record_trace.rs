@@ -42,7 +42,8 @@ use model::event::stored_id;
 /// letter, or that dead letter's discard entry.
 const RECORD_KINDS: [Kind; 5] = [Kind::Received, Kind::Rejected, Kind::Parked, Kind::Delivered, Kind::Discarded];
 
-/// Handles `GET /console/records/{event}`: shows a record's trace, masked.
+/// Handles `GET /console/records/{event}`: shows every step of a record from its source to the delivery receipts, with values
+/// masked.
 pub(in super::super) async fn one(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -53,7 +54,8 @@ pub(in super::super) async fn one(
     show(&viewer, trace_page(&console, &viewer, &event, fields.get("object"), None).await)
 }
 
-/// Handles `POST /console/records/{event}`: shows the trace unmasked, given a reason.
+/// Handles `POST /console/records/{event}`: shows every step of a record from its source to the delivery receipts, with values
+/// unmasked. The user must give a reason, which is written to the audit log.
 pub(in super::super) async fn unmask(
     State(console): State<Arc<Console>>,
     Path(event): Path<String>,
@@ -67,9 +69,9 @@ pub(in super::super) async fn unmask(
     show(&form.viewer, page)
 }
 
-/// Returns a record's trace steps and division, or `None` if the ID is not a record that the viewer may see. The ledger also
-/// has entries for persons, accounts, alerts, requests and authorisations. These belong to other pages with their own
-/// permissions.
+/// Returns the processing steps and division code of the record event `event`, or `None` if the ID is not a record that the
+/// viewer may see. The audit log also has entries for persons, accounts, alerts, requests and authorisations, which belong to
+/// other pages with their own permissions.
 pub(super) async fn load_visible_trace(
     store: &Store,
     viewer: &Viewer,
@@ -85,7 +87,8 @@ pub(super) async fn load_visible_trace(
     Ok(viewer.sees(&division).then_some((steps, division)))
 }
 
-/// Builds a record's trace page. With a `reason`, the access is first written to the audit log and the values are unmasked.
+/// Builds the page that traces the record event `event` from source to deliveries. `object` identifies the record across
+/// versions, and may be empty. With a `reason`, the access is first written to the audit log and the values are unmasked.
 async fn trace_page(console: &Console, viewer: &Viewer, event: &str, object: &str, reason: Option<&str>) -> Result<Page, Fault> {
     let failed = |error: db::Error| error.fault();
     let (lang, store, event) = (viewer.lang, &console.hub.store, stored_id(event));
@@ -137,7 +140,7 @@ async fn trace_page(console: &Console, viewer: &Viewer, event: &str, object: &st
     Ok(form.into_iter().fold(page, Page::with))
 }
 
-/// Returns the keys of the persons that the record refers to.
+/// Returns the person index keys of all persons named in a record's trace `steps`.
 fn persons(steps: &[TraceStep]) -> BTreeSet<String> {
     let keys = steps.iter().flat_map(|step| step.detail["persons"].as_array().into_iter().flatten());
     keys.filter_map(|key| key.as_str().map(str::to_owned)).collect()
@@ -161,8 +164,8 @@ fn summary(console: &Console, lang: Lang, event: &str, division: &str, steps: &[
     )
 }
 
-/// Converts a trace step for display. `plain` unmasks the payloads, and `is_unfetched` marks a delivery that has not been fetched
-/// yet.
+/// Converts one processing step of a record into a timeline entry with its stored payloads. `plain` unmasks the payloads, and
+/// `is_unfetched` marks a delivery that the partner has not fetched yet.
 fn step_of(
     console: &Console,
     lang: Lang,
@@ -195,7 +198,8 @@ fn step_of(
     }
 }
 
-/// Formats the details of a step, one per line: receivers and purposes, withdrawals, errors and reasons.
+/// Formats the details of one processing step of a record, one per line: receiving partners and purposes, withdrawals, errors
+/// and reasons.
 fn lines(console: &Console, lang: Lang, step: &TraceStep) -> Vec<String> {
     let (detail, mut lines) = (&step.detail, Vec::new());
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -236,8 +240,8 @@ fn lines(console: &Console, lang: Lang, step: &TraceStep) -> Vec<String> {
     lines
 }
 
-/// Formats the lines about withdrawals: the receivers from which this record withdrew an earlier version, or that the record
-/// is itself a withdrawal notice.
+/// Formats the withdrawal lines for a trace step's `detail`: the partners from which this record withdrew an earlier version,
+/// or that the delivery is itself a withdrawal notice. `receiver` maps a partner's slug to its name.
 fn withdrawals(lang: Lang, detail: &Value, receiver: impl Fn(&str) -> String) -> Vec<String> {
     let lines = detail["withdrawn"].as_object().into_iter().flat_map(serde_json::Map::keys);
     let lines = lines.map(|slug| format!("{}{}", lang.t("撤回此前推送的数据：", "withdrawn from "), receiver(slug)));

@@ -28,7 +28,7 @@ use db::{Error, Store};
 use ledger::{receipt, trace};
 use model::event::stored_id;
 
-/// Handles `GET /console/records`: shows the search form. `?q=…` is still supported for bookmarks.
+/// Handles `GET /console/records`: shows the record search form and the newest records. `?q=…` runs a search, for bookmarks.
 pub(in super::super) async fn find(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     if is_personal(fields.get("q")) {
@@ -41,7 +41,8 @@ pub(in super::super) async fn find(State(console): State<Arc<Console>>, viewer: 
     search_page(&console, &viewer, fields.get("q")).await
 }
 
-/// Handles `POST /console/records`: runs a search. POST keeps the search term out of URLs.
+/// Handles `POST /console/records`: searches for records by their key in the source system, and for other items by their
+/// number. POST keeps the search term out of URLs.
 pub(in super::super) async fn search(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     search_page(&console, &form.viewer, form.fields.get("q")).await
 }
@@ -97,8 +98,8 @@ pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -
     show(viewer, Ok(page.note_limit_if(lang, is_truncated)))
 }
 
-/// Finds items other than records that have this number. No personal data is shown here, and the citizen file writes its own
-/// audit entry.
+/// Finds the verifications, alerts, disputes, disasters, disaster reports and citizen file that `number` identifies and the
+/// viewer may see. The results show no personal data, and the citizen file writes its own audit log entry.
 async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<NumberMatch>, Error> {
     let store = &console.hub.store;
     let mut found = by_number::find(store, viewer, number).await?;
@@ -113,7 +114,8 @@ async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<
     Ok(found)
 }
 
-/// Resolves an event, dead letter or delivery ID to its event ID. Returns `None` if the viewer may not open that record.
+/// Returns the event ID that an event, dead letter or delivery ID refers to. Returns `None` if the ID is unknown or the viewer
+/// may not open that record.
 async fn by_id(store: &Store, viewer: &Viewer, id: &str) -> Result<Option<String>, Error> {
     let event = match trace::by_index(store, id).await? {
         None => receipt::event_of(store, &[id.to_owned()]).await?,

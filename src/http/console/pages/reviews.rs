@@ -32,7 +32,8 @@ use identity::index::{
 
 const MAX_TASKS: i64 = 1_000;
 
-/// Handles `GET /console/reviews`: lists the open review tasks.
+/// Handles `GET /console/reviews`: lists the open identity review tasks, such as possible duplicate persons, in the viewer's
+/// division.
 pub(in super::super) async fn reviews(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
     show(&viewer, list_page(&console, &viewer).await)
 }
@@ -69,7 +70,8 @@ async fn list_page(console: &Console, viewer: &Viewer) -> Result<Page, Fault> {
     Ok(page.table_or(caption, &heads, items.iter().map(row).collect(), none).note_limit_at(lang, MAX_TASKS))
 }
 
-/// Converts a match weight in bits to high, medium or low. The matcher links automatically from about 20 bits.
+/// Converts the matcher's weight of evidence that two persons are the same, in bits, into a table cell: high from 15, medium
+/// from 8, else low. The matcher merges automatically from about 20 bits.
 fn likeness(lang: Lang, bits: f64) -> Cell {
     let (zh, en) = match bits {
         15.0.. => ("高", "high"),
@@ -81,7 +83,7 @@ fn likeness(lang: Lang, bits: f64) -> Cell {
     Cell::from(lang.t(zh, en)).rank(rank)
 }
 
-/// Returns the display text for a review task's reason.
+/// Returns the display text for the reason why an identity review task was opened, such as `uncertain-match`.
 pub(super) fn reason_label(lang: Lang, reason: &str) -> String {
     let zh = match reason {
         "uncertain-match" => "可能是同一人",
@@ -95,12 +97,13 @@ pub(super) fn reason_label(lang: Lang, reason: &str) -> String {
     lang.t(zh, reason).to_owned()
 }
 
-/// Handles `GET /console/reviews/{id}`: shows a review task, masked.
+/// Handles `GET /console/reviews/{id}`: shows an identity review task with the two persons or records side by side, masked.
 pub(in super::super) async fn review(State(console): State<Arc<Console>>, viewer: Viewer, Path(id): Path<String>) -> Response {
     show(&viewer, review_page(&console, &viewer, &id, None).await)
 }
 
-/// Handles `POST /console/reviews/{id}/unmask`: shows a review task unmasked, given a reason.
+/// Handles `POST /console/reviews/{id}/unmask`: shows an identity review task with personal data unmasked. The user must give a
+/// reason, which is written to the audit log.
 pub(in super::super) async fn unmask_review(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
@@ -113,7 +116,8 @@ pub(in super::super) async fn unmask_review(
     show(&form.viewer, page)
 }
 
-/// Loads both sides of a review task, if the viewer may decide it.
+/// Loads the identity review task `id` with the two persons, or person and record, that it compares. Fails if the viewer may
+/// not decide tasks or the task's record is outside their division.
 async fn sides(console: &Console, viewer: &Viewer, id: &str) -> Result<ReviewSides, Fault> {
     viewer.need(Permission::Decide)?;
     let sides = console.stewardship()?.index.review(id).await?;
@@ -164,7 +168,8 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
     })
 }
 
-/// Starts a review page, with a warning if the source has since reverted or deleted the record.
+/// Creates the empty page of an identity review task, with a warning if `obsolete` says that the source has since reverted or
+/// deleted the task's record.
 fn page_with_obsolete_warning(lang: Lang, obsolete: Option<ObsoleteReason>) -> Page {
     let page = Page::new(lang.t("疑似重复人员核实", "Identity review"));
     let (zh, en) = match obsolete {

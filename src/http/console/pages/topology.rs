@@ -29,7 +29,8 @@ const TOP: i32 = 26;
 /// Left edge and width of the system, partition and receiver columns, in SVG units.
 const COLUMNS: [(i32, i32); 3] = [(0, 290), (430, 230), (800, 360)];
 
-/// Handles `GET /console/topology`: shows the diagram and the queue table.
+/// Handles `GET /console/topology`: shows the diagram of data flow rates from source systems through router partitions to
+/// partners, and the table of queues.
 pub(in super::super) async fn topology(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -114,13 +115,15 @@ fn diagram(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Part 
     Part::Flow { caption, width: COLUMNS[2].0 + COLUMNS[2].1 + 2, height, heads, edges, nodes }
 }
 
-/// Builds a curve between two points that is horizontal at both ends.
+/// Builds a line of the data flow diagram: an SVG curve between two points that is horizontal at both ends, with a width that
+/// depends on `rate`, in messages per second.
 fn edge((x, y): (i32, i32), (to_x, to_y): (i32, i32), rate: f64) -> Edge {
     let bend = (x + to_x) / 2;
     Edge { path: format!("M{x} {y}C{bend} {y} {bend} {to_y} {to_x} {to_y}"), width: width(rate) }
 }
 
-/// Returns the line width class for a rate, which grows by one per power of ten.
+/// Returns the line width class, 0 to 5, for a rate in messages per second. It is 0 below 0.05, 1 below 1, and then grows by
+/// one per power of ten.
 fn width(rate: f64) -> usize {
     [0.05, 1.0, 10.0, 100.0, 1000.0].iter().filter(|least| rate >= **least).count()
 }

@@ -80,8 +80,8 @@ async fn provider_statuses(store: &Store, request: &str) -> Result<BTreeMap<Stri
     Ok(all)
 }
 
-/// Returns a household's label: the masked name of its first member and the member count. `sealed` is the encrypted member
-/// list.
+/// Returns a household's label: the masked name of its first member, and the member count if there are several. `sealed` is the
+/// encrypted member list. Returns a dash if the list is empty or unreadable.
 fn household(console: &Console, sealed: &str) -> String {
     let members: Vec<Subject> =
         console.hub.keys.open(sealed).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
@@ -92,7 +92,8 @@ fn household(console: &Console, sealed: &str) -> String {
     }
 }
 
-/// Handles `GET /console/checks`: lists the verifications of the viewer's division.
+/// Handles `GET /console/checks`: lists the household asset verifications in the viewer's division, with their answered and
+/// overdue queries.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
     show(&viewer, list_page(&console, &viewer).await.map_err(|error| error.fault()))
 }

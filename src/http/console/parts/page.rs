@@ -44,7 +44,7 @@ impl Page {
         part.into_iter().fold(self, Self::with)
     }
 
-    /// Sets the width of the part added last.
+    /// Sets the layout width (`half`, `wide` or `narrow`) of the page part that was added last.
     pub fn width(mut self, width: &'static str) -> Self {
         self.widths.insert(self.parts.len().saturating_sub(1), width);
         self
@@ -83,9 +83,9 @@ impl Page {
         self.with(Part::Table(Table { caption: caption.to_owned(), heads, rows, none: none.to_owned(), ..Table::default() }))
     }
 
-    /// Marks the last table as already searched by the database. With `rows`, the table holds only the requested page of that
-    /// many rows. Without it, the table holds all search results. `unsortable` lists the unsortable columns, and `search_hint`
-    /// describes what can be searched.
+    /// Marks the page's last table as already searched by the database. If `rows` is `Some`, it is the total row count and the
+    /// table holds only the requested page. Otherwise the table holds all search results. `unsortable` lists the unsortable
+    /// columns, and `search_hint` describes what can be searched.
     pub fn queried_in_database(mut self, rows: Option<usize>, unsortable: &'static [usize], search_hint: &'static str) -> Self {
         if let Some(Part::Table(table)) = self.parts.last_mut() {
             (table.of, table.is_filtered, table.unsortable, table.finds) = (rows, true, unsortable, search_hint);
@@ -107,7 +107,7 @@ impl Page {
         self.note_limit_if(lang, i64::try_from(rows).is_ok_and(|rows| rows >= limit))
     }
 
-    /// Adds a notice that the last table may be incomplete, if `is_truncated` is true.
+    /// Adds a notice that the last table has reached its row limit and may be incomplete, if `is_truncated` is true.
     pub fn note_limit_if(self, lang: Lang, is_truncated: bool) -> Self {
         let text = lang.t("以上列表已达条数上限，可能还有未列出的。", "The list above has reached its limit: there may be more.");
         if is_truncated { self.note("", text) } else { self }

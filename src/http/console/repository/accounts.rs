@@ -55,7 +55,9 @@ pub enum AccountChange<'a> {
     Bind { origin: String },
 }
 
-/// Applies a change to the account `name`. Returns `None` if the change does not apply to any account.
+/// Applies a change to the console account `name`, and returns the account's resulting name, role and division. Returns `None`
+/// if no row changed, for example because the account is missing, the name is taken, or the change does not suit its login
+/// method.
 pub async fn apply(tx: &mut Tx, name: &str, change: AccountChange<'_>) -> Result<Option<Grant>, Error> {
     let (sql, args): (&str, Vec<Arg>) = match change {
         AccountChange::Add { role, division, password, totp, at } => (
@@ -85,7 +87,7 @@ pub async fn apply(tx: &mut Tx, name: &str, change: AccountChange<'_>) -> Result
     Ok(tx.read(&format!("{sql} RETURNING name, role, division"), &args).await?.first().map(grant))
 }
 
-/// Lists all accounts by name.
+/// Lists all console accounts, ordered by name.
 pub async fn list(store: &Store) -> Result<Vec<Account>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM console_user ORDER BY name");
     let rows = store.read(&sql, &[]).await?;
@@ -115,7 +117,8 @@ pub struct Credentials {
     pub failures: i64,
 }
 
-/// Loads an account's credentials.
+/// Loads the console account `name` with its password hash, encrypted TOTP secret and failed login count. Returns `None` if
+/// there is no such account.
 pub async fn credentials(store: &Store, name: &str) -> Result<Option<Credentials>, Error> {
     let sql = format!("SELECT {COLUMNS}, password, totp, totp_step, failures FROM console_user WHERE name = $1");
     let rows = store.read(&sql, &[name.into()]).await?;
@@ -150,7 +153,8 @@ pub async fn use_totp_step(store: &Store, name: &str, step: i64, password_hash: 
     Ok(store.write(sql, &[name.into(), step.into(), password_hash.into(), now.into()]).await? > 0)
 }
 
-/// Replaces the password hash, unless it is no longer `old_hash`.
+/// Replaces an account's password hash, and returns its name, role and division. Returns `None`, changing nothing, if the
+/// stored hash is no longer `old_hash`.
 pub async fn replace_password(tx: &mut Tx, name: &str, new_hash: &str, old_hash: &str) -> Result<Option<Grant>, Error> {
     let sql = "UPDATE console_user SET password = $2 WHERE name = $1 AND password = $3 RETURNING name, role, division";
     let rows = tx.read(sql, &[name.into(), new_hash.into(), old_hash.into()]).await?;
@@ -163,14 +167,16 @@ pub async fn is_provider_account(store: &Store, name: &str) -> Result<bool, Erro
     Ok(!store.read(sql, &[name.into()]).await?.is_empty())
 }
 
-/// Returns the name of an OIDC identity's account.
+/// Returns the name of the console account bound to `origin`, the hash of an OIDC issuer and subject, or `None` if there is
+/// none.
 pub async fn name_of_identity(store: &Store, origin: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT name FROM console_user WHERE origin = $1";
     let rows = store.read(sql, &[origin.into()]).await?;
     Ok(rows.first().map(|row| row.text(0)))
 }
 
-/// Returns the division of an OIDC identity's account.
+/// Returns the division code prefix of the console account bound to `origin`, the hash of an OIDC issuer and subject, or `None`
+/// if there is no such account.
 pub async fn division_of_identity(tx: &mut Tx, origin: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT division FROM console_user WHERE origin = $1";
     let rows = tx.read(sql, &[origin.into()]).await?;
@@ -186,7 +192,8 @@ pub struct ProviderAccount {
     pub was_changed: bool,
 }
 
-/// Creates or updates the account of an OIDC user. Returns `None` if another account has the name.
+/// Creates the console account of an OIDC user, or updates the role and division of the account already bound to that user.
+/// Returns `None` if the user is new and another account has the name.
 pub async fn upsert_provider_account(
     tx: &mut Tx,
     user: &OidcUser,
@@ -223,7 +230,8 @@ pub struct Session {
     pub has_initial_password: bool,
 }
 
-/// Loads a session, if its account is active.
+/// Loads the console session `id` with its account's role and division. Returns `None` if the session does not exist or the
+/// account is disabled. Expiry is not checked.
 pub async fn session(store: &Store, id: &str) -> Result<Option<Session>, Error> {
     let sql = "SELECT s.name, s.csrf, s.created_at, s.seen_at, u.role, u.division, u.password FROM console_session s \
                JOIN console_user u ON u.name = s.name WHERE s.id = $1 AND u.state = 'active'";
@@ -239,7 +247,7 @@ pub async fn session(store: &Store, id: &str) -> Result<Option<Session>, Error> 
     }))
 }
 
-/// Records that a session was used at `now`.
+/// Sets a session's last-used time, on which the idle timeout is based, to `now` in Unix milliseconds.
 pub async fn touch_session(store: &Store, id: &str, now: i64) -> Result<(), Error> {
     let sql = "UPDATE console_session SET seen_at = $2 WHERE id = $1";
     store.write(sql, &[id.into(), now.into()]).await.map(drop)
@@ -262,14 +270,16 @@ pub async fn insert_session(tx: &mut Tx, session: NewSession<'_>) -> Result<(), 
     tx.execute(sql, &[id.into(), name.into(), csrf.into(), at.into(), sid.into(), token.into()]).await.map(drop)
 }
 
-/// Deletes the expired sessions of all accounts, and all but the newest `keep` sessions of the account `name`.
+/// Deletes the sessions of any account that were created before `created_before` or last used before `seen_before` (Unix
+/// milliseconds), and all but the newest `keep` sessions of the account `name`.
 pub async fn prune_sessions(tx: &mut Tx, name: &str, created_before: i64, seen_before: i64, keep: i64) -> Result<(), Error> {
     let sql = "DELETE FROM console_session WHERE created_at < $2 OR seen_at < $3 OR name = $1 AND id NOT IN \
                (SELECT id FROM console_session WHERE name = $1 ORDER BY created_at DESC, id LIMIT $4)";
     tx.execute(sql, &[name.into(), created_before.into(), seen_before.into(), keep.into()]).await.map(drop)
 }
 
-/// Deletes a session and returns its encrypted OIDC token, which is empty for a local account.
+/// Deletes a session and returns its encrypted OIDC ID token, which is empty for a local account. Returns `None` if there is no
+/// such session.
 pub async fn delete_session(tx: &mut Tx, id: &str) -> Result<Option<String>, Error> {
     let sql = "DELETE FROM console_session WHERE id = $1 RETURNING token";
     let rows = tx.read(sql, &[id.into()]).await?;
@@ -288,8 +298,8 @@ pub async fn delete_other_sessions(tx: &mut Tx, name: &str, kept_id: &str) -> Re
     tx.execute(sql, &[name.into(), kept_id.into()]).await.map(drop)
 }
 
-/// Ends the session with the provider's session ID `sid`, or without one, all sessions of the identity `origin`. Returns the
-/// number ended.
+/// Deletes the console sessions with the OIDC session ID `sid`, and those without a `sid` of the user `origin` (the hash of
+/// issuer and subject). If `sid` is empty, deletes all of that user's sessions. Returns the number deleted.
 pub async fn end_provider_sessions(store: &Store, sid: &str, origin: &str) -> Result<u64, Error> {
     // The identity's sessions without a `sid` end too, because any of them could be the one meant.
     let sql = "DELETE FROM console_session WHERE ($1 <> '' AND sid = $1) OR ($2 <> '' AND ($1 = '' OR sid = '') AND name IN \

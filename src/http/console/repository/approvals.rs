@@ -43,7 +43,8 @@ pub struct NewRequest<'a> {
     pub at: i64,
 }
 
-/// Stores a request, unless an equal one is still open.
+/// Stores a request for second-person approval, unless the same user has an open request with the same kind, filter, count and
+/// reason.
 pub async fn insert(store: &Store, request: NewRequest<'_>) -> Result<(), Error> {
     let NewRequest { id, kind, filter, count, reason, by, at } = request;
     let sql = "INSERT INTO console_request (id, kind, filter, letters, reason, asked_by, asked_at, state, decided_by, decided_at) \
@@ -53,7 +54,7 @@ pub async fn insert(store: &Store, request: NewRequest<'_>) -> Result<(), Error>
     store.write(sql, &[id.into(), kind.into(), filter.into(), count.into(), reason.into(), by.into(), at.into()]).await.map(drop)
 }
 
-/// Returns the oldest `limit` open requests that `select` accepts.
+/// Passes the open approval requests, oldest first, to `select`, and returns its first `limit` results that are `Some`.
 pub async fn oldest_open<T>(store: &Store, limit: usize, select: impl Fn(StoredRequest) -> Option<T>) -> Result<Vec<T>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM console_request WHERE state = 'open' AND (asked_at, id) > ($1, $2) ORDER BY asked_at, id LIMIT $3"
@@ -68,7 +69,7 @@ pub async fn oldest_open<T>(store: &Store, limit: usize, select: impl Fn(StoredR
     Ok(open)
 }
 
-/// Returns a user's unmasking requests that were approved after `since`.
+/// Returns the requests of the account `by` to unmask dead letters that were approved after `since`, in Unix milliseconds.
 pub async fn approved_unmaskings(store: &Store, by: &str, since: i64) -> Result<Vec<StoredRequest>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM console_request WHERE state = 'approved' AND kind = 'sight' AND asked_by = $1 AND decided_at > $2 ORDER BY decided_at"
@@ -77,7 +78,7 @@ pub async fn approved_unmaskings(store: &Store, by: &str, since: i64) -> Result<
     Ok(rows.iter().map(request).collect())
 }
 
-/// Returns a user's requests that were rejected after `since`.
+/// Returns the approval requests of the account `by` that were rejected after `since`, in Unix milliseconds.
 pub async fn rejected(store: &Store, by: &str, since: i64) -> Result<Vec<StoredRequest>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM console_request WHERE state = 'refused' AND asked_by = $1 AND decided_at > $2 ORDER BY decided_at"
@@ -86,7 +87,8 @@ pub async fn rejected(store: &Store, by: &str, since: i64) -> Result<Vec<StoredR
     Ok(rows.iter().map(request).collect())
 }
 
-/// Loads a user's unmasking request, if it was approved after `since`.
+/// Loads the request `id` to unmask dead letters. Returns `None` unless the account `by` made it and it was approved after
+/// `since`, in Unix milliseconds.
 pub async fn approved_unmasking(store: &Store, id: &str, by: &str, since: i64) -> Result<Option<StoredRequest>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM console_request WHERE id = $1 AND COALESCE(state = 'approved', FALSE) AND kind = 'sight' AND asked_by = $2 AND decided_at > $3"
@@ -95,7 +97,7 @@ pub async fn approved_unmasking(store: &Store, id: &str, by: &str, since: i64) -
     Ok(rows.first().map(request))
 }
 
-/// Loads a request, if it is open.
+/// Loads the request for second-person approval `id`. Returns `None` if it does not exist or is already decided.
 pub async fn find_open(store: &Store, id: &str) -> Result<Option<StoredRequest>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM console_request WHERE id = $1 AND COALESCE(state = 'open', FALSE)");
     let rows = store.read(&sql, &[id.into()]).await?;
@@ -110,7 +112,7 @@ pub enum Decision {
 }
 
 impl Decision {
-    /// Returns the state that the decision gives a request.
+    /// Returns the value stored in `console_request.state` for this decision.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Approved => "approved",
@@ -119,13 +121,14 @@ impl Decision {
     }
 }
 
-/// Closes an open request. Returns `false` if it is not open.
+/// Marks the approval request `id` as approved or rejected by the account `by`, at `at` in Unix milliseconds. Returns `false`
+/// if the request is not open.
 pub async fn decide(tx: &mut Tx, id: &str, decision: Decision, by: &str, at: i64) -> Result<bool, Error> {
     let sql = "UPDATE console_request SET state = $2, decided_by = $3, decided_at = $4 WHERE id = $1 AND COALESCE(state = 'open', FALSE)";
     Ok(tx.execute(sql, &[id.into(), decision.as_str().into(), by.into(), at.into()]).await? > 0)
 }
 
-/// Counts the open requests.
+/// Counts the requests that are waiting for a second person's approval.
 pub async fn count_open(store: &Store) -> Result<i64, Error> {
     let sql = "SELECT COUNT(*) FROM console_request WHERE state = 'open'";
     let rows = store.read(sql, &[]).await?;

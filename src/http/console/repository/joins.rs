@@ -12,7 +12,8 @@ const UNFETCHED_SQL: &str = "SELECT delivery_id, at FROM mailbox \
      UNION ALL SELECT i.delivery_id, f.at FROM partner_file_item i JOIN partner_file f ON f.name = i.name \
      WHERE COALESCE(f.state <> 'ACKED', FALSE) AND i.delivery_id IN (SELECT value ->> 0 FROM {rows})";
 
-/// Returns the deliveries among `ids` that wait in a mailbox or folder, with the time at which each was stored.
+/// Returns the deliveries among `ids` that a partner has not yet fetched from its mailbox or folder, as a map from delivery ID
+/// to the time it was stored, in Unix milliseconds.
 pub async fn unfetched<'a>(store: &Store, ids: impl Iterator<Item = &'a str>) -> Result<BTreeMap<String, i64>, Error> {
     let ids: Vec<Value> = ids.map(|id| json!([id])).collect();
     if ids.is_empty() {
@@ -30,7 +31,8 @@ pub struct Access {
     pub seq: i64,
 }
 
-/// Returns the newest `limit` accesses to the persons or their records. `person_keys` is a JSON array of one-element arrays.
+/// Returns the newest `limit` audit log entries about users viewing these persons or their records. `person_keys` holds person
+/// index keys, as a JSON array of one-element arrays.
 pub async fn accesses_to_persons(store: &Store, person_keys: &str, limit: i64) -> Result<Vec<Access>, Error> {
     let sql = "SELECT at, body, chain, seq FROM ledger WHERE kind = 'seen' AND event_id IN \
                (SELECT value ->> 0 FROM {rows} UNION SELECT event_id FROM person_event \
@@ -49,7 +51,8 @@ pub struct PersonDispute {
     pub due_on: String,
 }
 
-/// Returns the newest `limit` disputes about the persons' records. `person_keys` is a JSON array of one-element arrays.
+/// Returns the newest `limit` disputes (correction requests) about these persons' records. `person_keys` holds person index
+/// keys, as a JSON array of one-element arrays.
 pub async fn disputes_of_persons(store: &Store, person_keys: &str, limit: i64) -> Result<Vec<PersonDispute>, Error> {
     let sql = "SELECT id, system, dataset, pointer, state, due_on FROM dispute WHERE event_id IN \
                (SELECT event_id FROM person_event WHERE records <> '' AND person_key IN (SELECT value ->> 0 FROM {rows})) ORDER BY opened_at DESC LIMIT $2";

@@ -55,7 +55,8 @@ pub(in super::super) fn chinese_message(lang: Lang, fault: &Fault) -> Option<&'s
     (lang == Lang::Zh).then_some(text)
 }
 
-/// Returns a specific Chinese message, chosen by the English message, for codes that cover several mistakes.
+/// Returns a specific Chinese message for an error whose code covers several mistakes, chosen by its English message. Returns
+/// `None` if that message has no translation.
 fn specific_message(fault: &Fault) -> Option<&'static str> {
     Some(match fault.message.as_str() {
         "the two new passwords differ" => "两次输入的新密码不一致",

@@ -69,7 +69,8 @@ pub(in super::super) const ENTRIES: [(&str, &str, &[MenuItemSpec]); 4] = [
     ),
 ];
 
-/// Formats the count of pending work for a menu entry, or returns an empty string.
+/// Formats the number of pending work items to show beside the menu entry with this `path`. Returns an empty string if there
+/// are none.
 fn waits(viewer: &Viewer, path: &str) -> String {
     let count = match path {
         "/console/alerts" => viewer.waits.alerts,

@@ -52,7 +52,8 @@ fn key_pair_error(files: &Tls, error: &Error) -> Fault {
     }
 }
 
-/// Reads the certificates of a PEM file. Also returns an error if some of them are damaged.
+/// Reads the certificates of a PEM file. If some are damaged, returns the others together with an error. Fails if the file is
+/// unreadable or has no readable certificate.
 fn certificates(file: &Path) -> Result<(Vec<CertificateDer<'static>>, Option<Fault>), Fault> {
     let (found, is_intact) = certificates::certificates(&read(file)?);
     let damaged = (!is_intact).then(|| bad(file, "one of its certificates is damaged"));
@@ -147,8 +148,9 @@ impl LoadedTls {
         self.identity.flaw(files).or_else(|| self.client_cas.damaged.clone())
     }
 
-    /// Reloads the files, and returns the resulting configuration and the errors of rejected files. The certificate and the
-    /// CAs are evaluated separately, because a certificate issued in advance may wait for weeks while a CA needs removing.
+    /// Reads the TLS files again, and returns the resulting configuration and the errors of rejected files, whose old contents
+    /// stay in use. The server certificate and the client CAs are evaluated separately, because a certificate issued in advance
+    /// may wait for weeks while a CA needs removing.
     pub fn reload(&self, files: &Tls) -> (Self, Vec<Fault>) {
         let mut faults = Vec::new();
         let identity = prefer_usable(&self.identity, ServerIdentity::read(files), |identity| identity.flaw(files), &mut faults);
@@ -162,8 +164,8 @@ impl LoadedTls {
     }
 }
 
-/// Returns `new`, unless it failed to load or has a flaw while `old` has none. In that case, records the error and returns
-/// `old`.
+/// Returns `new`, unless it failed to load, or `flaw` finds a problem in it and none in `old`. In those cases, appends the
+/// error to `faults` and returns `old`.
 fn prefer_usable<T: Clone>(old: &T, new: Result<T, Fault>, flaw: impl Fn(&T) -> Option<Fault>, faults: &mut Vec<Fault>) -> T {
     let accepted = new.and_then(|new| flaw(&new).filter(|_| flaw(old).is_none()).map_or(Ok(new), Err));
     accepted.unwrap_or_else(|fault| {

@@ -15,7 +15,9 @@ use crate::{
 };
 
 impl<'a> Batch<'a> {
-    /// Links a new record by evidence, or relinks a changed record that has `left` its previous person.
+    /// Assigns a source record to a person by its resident ID number or by probabilistic matching of its attributes
+    /// (`statement`), and creates a person if nobody matches. For a changed record being matched again, `left` holds its
+    /// previous engine record ID and the person it left.
     pub(super) fn by_evidence(
         &mut self,
         assertion: Assertion<'a>,
@@ -68,7 +70,8 @@ impl<'a> Batch<'a> {
         Decision { person: linked.person, evidence, created, remarks }
     }
 
-    /// Turns the engine's pending questions into review tasks. Returns the remarks that apply to this record.
+    /// Moves the uncertain matches that the matching engine has collected into this batch's pending review tasks. Returns the
+    /// data quality remarks that apply to the current record, which exclude those from reconsidering earlier matches.
     pub(super) fn collect_reviews(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>) -> Vec<&'static str> {
         let mut remarks = Vec::new();
         for Question { reason, from_reconsideration: is_second_thought, person, other, score } in
@@ -84,8 +87,9 @@ impl<'a> Batch<'a> {
         remarks
     }
 
-    /// Adds state and a key for each person that the engine has just created: first the record's own person, then those of
-    /// moved records.
+    /// Adds a state with a new person key for each person that the matching engine has just created. If `created`, the first is
+    /// the current record's own person, whose key is derived from the record's ID alone. The others are for records moved away
+    /// from their persons.
     fn add_new_persons(&mut self, assertion: Assertion<'_>, created: bool) {
         let first = self.states.len();
         // One record can displace others repeatedly. The person and link counts make each derived key unique.

@@ -5,21 +5,22 @@ use super::Batch;
 use crate::index::{batch_types::LinkedRecord, match_context::Statement, standard::NormalisedQuery};
 
 impl Batch<'_> {
-    /// Records the names that appear in the member lists of the batch's events.
+    /// Remembers which names appear in each event's member list, so that a reordered list is not mistaken for a renamed member.
     pub(in crate::index) fn record_member_names<'s>(&mut self, normalised: impl Iterator<Item = &'s NormalisedQuery>) {
         let listed = normalised.filter(|normalised| normalised.is_in_list);
         self.listed.extend(listed.filter_map(|normalised| Some((normalised.event.clone(), normalised.attributes.name.clone()?))));
     }
 
-    /// Returns whether this member is a different person from the previous occupant of the list position, however similar
-    /// they are. That holds if the previous occupant is still listed, or the two were distinguished earlier.
+    /// Returns whether the list member in `query` is a different person from `previous`, the record stored for the same list
+    /// position, however similar they are. That holds if the previous occupant is still listed, or the two were distinguished
+    /// earlier.
     pub(super) fn replaces_list_member(&self, query: &NormalisedQuery, statement: &Statement, previous: &LinkedRecord) -> bool {
         let is_filed = || other_name(query, previous).is_some() && self.by_reference.contains_key(&query.named_id);
         query.is_in_list && (self.is_still_listed(query, previous) || is_filed() || self.is_known_apart(statement, previous))
     }
 
-    /// Returns whether the previous occupant of the list position cannot be this member under a former name: they have
-    /// different ID numbers, or both are in the list.
+    /// Returns whether `previous`, the record stored for this member list position, cannot be the member in `query` under a
+    /// former name: the two have different ID numbers, or both are in the event's list.
     pub(super) fn has_shifted(&self, query: &NormalisedQuery, statement: &Statement, previous: &LinkedRecord) -> bool {
         query.is_in_list
             && (self.engine.has_another_number(&statement.record, self.root(previous.person))
@@ -30,8 +31,8 @@ impl Batch<'_> {
         other_name(query, previous).is_some_and(|name| self.listed.contains(&(query.event.clone(), name)))
     }
 
-    /// Returns whether a person with this exact name and ID number exists, while the previous occupant has another name and
-    /// number. Twins differ in nothing else.
+    /// Returns whether a known person has exactly the name and resident ID number in `statement`, while the previous occupant
+    /// of the member list position has another name and number. Twins differ in nothing else.
     fn is_known_apart(&self, statement: &Statement, previous: &LinkedRecord) -> bool {
         let (Some(holder), Some((name, _))) = (self.holder(statement), statement.name) else { return false };
         self.person(holder).has_name(name)
@@ -40,7 +41,8 @@ impl Batch<'_> {
     }
 }
 
-/// Returns the name of the previous occupant of the list position, if it differs from the member's name.
+/// Returns the name in `previous`, the record stored for a member list position, if it differs from the name that `query` now
+/// gives at that position.
 fn other_name(query: &NormalisedQuery, previous: &LinkedRecord) -> Option<String> {
     previous.statement.as_ref()?.attributes.name.clone().filter(|name| query.attributes.name.as_ref() != Some(name))
 }

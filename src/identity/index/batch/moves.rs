@@ -16,7 +16,8 @@ use crate::{
 };
 
 impl<'a> Batch<'a> {
-    /// Applies the record moves that the engine has made since the last call to the person states.
+    /// Updates this batch's person states and pending writes for the source records that the matching engine has reassigned to
+    /// other persons since the last call. `assertion` is the record that caused the moves.
     pub(super) fn apply_moves(&mut self, assertion: Assertion<'a>) {
         for moved in std::mem::take(&mut self.engine.moves) {
             let (from, to) = (self.root(moved.from), self.root(moved.to));
@@ -42,7 +43,8 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Moves the records whose latest statement is `statement` to another person, with all their links from this batch.
+    /// Reassigns from the person `from` to the person `to` the source records whose current attributes are `statement`,
+    /// including those records' pending writes in this batch.
     fn move_links(&mut self, statement: &Statement, from: PersonNo, to: PersonNo) {
         let engine = &self.engine;
         let moved =
@@ -56,7 +58,9 @@ impl<'a> Batch<'a> {
         self.links.iter_mut().filter(|link| records.contains(link.assertion.id)).for_each(|link| link.person = to);
     }
 
-    /// Applies the merges that the engine has made since the last call to the person states.
+    /// Applies the person merges that the matching engine has made since the last call: moves each merged person's ID numbers
+    /// and record attributes to the survivor, and queues the merge for writing. `assertion` is the record that caused the
+    /// merges.
     pub(super) fn apply_merges(&mut self, assertion: Assertion<'a>) {
         if self.engine.counts.merges == self.merges.len() as u64 {
             return;

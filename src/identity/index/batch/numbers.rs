@@ -15,7 +15,8 @@ use crate::{
 };
 
 impl<'a> Batch<'a> {
-    /// Assigns the statement's ID number to the person, if the number counts as evidence and nobody holds it yet.
+    /// Makes `person` the holder of the resident ID number in `statement` (a record's parsed attributes), if the number counts
+    /// as evidence of identity and nobody holds it yet.
     pub(super) fn assign_if_unheld(&mut self, assertion: Assertion<'a>, statement: &Statement, person: PersonNo) {
         let number = statement.number.as_ref().filter(|number| !self.by_number.contains_key(&number.hash));
         let Some(number) = number.cloned() else { return };
@@ -26,8 +27,9 @@ impl<'a> Batch<'a> {
         self.touched.insert(person);
     }
 
-    /// Settles a filed record's claim to an ID number that another person holds. Returns whether the number was transferred
-    /// to the claimant.
+    /// Decides who owns a resident ID number that a record of `claimant` gives but another person holds. If the matching engine
+    /// favours the claimant, transfers the number, queues a review task and returns true. A manually assigned number is never
+    /// transferred.
     pub(super) fn dispute(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>, claimant: PersonNo) -> bool {
         self.apply_merges(assertion);
         let (claimant, rules) = (self.root(claimant), &self.context.rules);
@@ -62,7 +64,8 @@ impl<'a> Batch<'a> {
         true
     }
 
-    /// Raises a review task that asks whether the person giving an ID number is its holder under another name.
+    /// Queues an identity review task that asks whether `person` and `other`, who give the same resident ID number under
+    /// different names, are one person.
     pub(super) fn raise_number_review(
         &mut self,
         assertion: Assertion<'a>,
@@ -93,7 +96,8 @@ impl<'a> Batch<'a> {
         self.engine.replace_person(to, state.to_engine_person());
     }
 
-    /// Clears the doubt on statements whose ID number now belongs to their person.
+    /// Removes the "number belongs to someone else" remark from the records of `person` that give a resident ID number which
+    /// this person now holds.
     pub(super) fn clear_number_doubts(&mut self, person: PersonNo) {
         let state = &mut self.states[person as usize];
         let is_own = |sourced: &SourcedStatement| state.numbers.iter().any(|number| sourced.statement.gives(number));
@@ -105,7 +109,8 @@ impl<'a> Batch<'a> {
         cleared.iter().for_each(|statement| self.set_number_doubted(person, statement, false));
     }
 
-    /// Sets or clears the "number belongs to someone else" remark on the person's records that make this statement.
+    /// Sets (if `is_doubted`) or clears the "number belongs to someone else" remark on the records of `person` whose current
+    /// attributes are `statement`.
     fn set_number_doubted(&mut self, person: PersonNo, statement: &Statement, is_doubted: bool) {
         let person = self.root(person);
         self.doubt_changes.push((person, statement.id.clone(), is_doubted));
@@ -116,15 +121,17 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns whether, since this batch, a person's records give only one ID number and `other` does not hold it. `other` is
-    /// `None` if that person is not loaded.
+    /// Returns whether a record of `person` switched, in this batch, to a resident ID number that someone else held, the
+    /// person's records now give only that number, and `other` is not its holder. `other` is `None` if that person is not
+    /// loaded.
     pub(in crate::index) fn claims_elsewhere(&self, person: PersonNo, other: Option<PersonNo>) -> bool {
         let Some(number) = self.reclaimed.get(&self.root(person)) else { return false };
         let holder = self.by_number.get(number).map(|holder| self.root(*holder));
         self.person(person).gives_only(number) && holder != other.map(|other| self.root(other))
     }
 
-    /// Returns whether a person holds an ID number, and every doubted number in the person's records is therefore a mistake.
+    /// Returns whether `person` holds a resident ID number, and each of the person's records marked "number belongs to someone
+    /// else" gives a different number, which is therefore a mistake.
     pub(in crate::index) fn has_own_number(&self, person: PersonNo) -> bool {
         let (state, person) = (self.person(person), self.root(person));
         let is_mistaken = |sourced: &SourcedStatement| self.engine.has_another_number(&sourced.statement.record, person);

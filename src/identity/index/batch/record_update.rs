@@ -17,8 +17,8 @@ use crate::{
     linkage::{PersonNo, score::NumberTrust},
 };
 
-/// A person with more distinct statements than this is summarised only once, at the end of the batch. One statement makes no
-/// difference among so many.
+/// The matching profile of a person with more statements (distinct sets of attributes given by records) than this is rebuilt
+/// only once, at the end of the batch. One statement makes no difference among so many.
 const MAX_EAGER_STATEMENTS: usize = 256;
 
 impl<'a> Batch<'a> {
@@ -55,7 +55,8 @@ impl<'a> Batch<'a> {
         decision
     }
 
-    /// Removes a record's previous statement from its person.
+    /// After a source record was updated, removes `previous`, the attributes that it gave before, from `person`, and rebuilds
+    /// the person's matching profile. The rebuild may be deferred for a person with very many records.
     fn remove_old_statement(&mut self, person: PersonNo, previous: &Statement, assertion: Assertion<'_>, known: &LinkedRecord) {
         let state = &mut self.states[person as usize];
         state.remove_statement(&previous.id, assertion.system.as_str(), known.remarks.contains(OTHER_NAME));
@@ -68,8 +69,9 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns whether a record repeats its ID number with a birth date a generation apart, as when a ward enters a baby in
-    /// the mother's file. Accepting the update would link the baby's other records to the mother.
+    /// Returns whether an updated record (`previous` to `current`) keeps its resident ID number but gives a birth date a
+    /// generation apart, as when a ward enters a baby in the mother's file. Accepting the update would match the baby's other
+    /// records to the mother.
     fn is_child_in_parent_record(&self, assertion: Assertion<'_>, previous: &Statement, current: &Statement) -> bool {
         let is_odd_now =
             previous.number.is_some() && current.number.is_none() && assertion.attributes.number == previous.attributes.number;
@@ -87,10 +89,11 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns the records to pin before one of them reports a new home: those that are linked by a shared home.
+    /// Returns the engine IDs of the records of `person` that were matched through a shared home or phone, to be pinned
+    /// (protected from automatic reassignment) before the record with the attributes `previous` is updated.
     ///
-    /// The others still have the old home and would look like a namesake's records. The engine treats two identical
-    /// statements as one record.
+    /// If that record reports a new home, the others still have the old one and would look like a namesake's records. The
+    /// engine treats two records with identical attributes as one, so `previous` is included if several records give it.
     fn records_to_pin(&self, person: PersonNo, previous: &Statement) -> Vec<u64> {
         let is_shared = previous.record.id != 0
             && self.matching_statements(person, previous).map(|sourced| sourced.records).sum::<i64>() > 1
@@ -115,16 +118,17 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns whether the engine may move an updated record away from its person. A different name, or an ID number that may
-    /// be a typo or someone else's, needs a review instead.
+    /// Returns whether the matching engine may move a record away from `person`, given its updated attributes `statement`. A
+    /// different name, or a resident ID number that may be a typo or someone else's, needs a review instead.
     fn may_leave(&self, statement: &Statement, person: PersonNo) -> bool {
         let agrees = |person: PersonNo| self.engine.number_trust(&statement.record, person) != NumberTrust::Clash;
         let is_own = || self.engine.has_another_number(&statement.record, person) && self.holder(statement).is_none_or(agrees);
         agrees(person) && (statement.number.is_none() || is_own())
     }
 
-    /// Resolves an updated record by its reference, which takes priority over other evidence. Conflicts of name or ID number
-    /// raise a review task.
+    /// Decides the person of an updated record that the source system's own reference ties to `person`, which outranks other
+    /// evidence. If `number_changed` and someone else holds the new resident ID number, the two persons may be merged.
+    /// Conflicts of name or number queue a review task.
     fn by_reference(
         &mut self,
         assertion: Assertion<'a>,
@@ -188,20 +192,24 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns the ID of the review task that a known record raises by giving an ID number which its person does not hold.
+    /// Returns the ID of the review task that the stored source record with the ID `record` raises when `query` gives it a
+    /// resident ID number that its person does not hold. Returns `None` if the record is unknown or gives no such number.
     pub(in crate::index) fn renumbering_review_id(&self, query: &NormalisedQuery, record: &str) -> Option<String> {
         let (number, state) = (query.evidence()?, self.person(self.by_reference.get(record)?.person));
         let is_new_number = !state.numbers.contains(&number.hash);
         is_new_number.then(|| review_id(self.context, &[TWO_NUMBERS, record, state.key.as_str(), number.hash.as_str()]))
     }
 
-    /// Returns whether the stored version of the record has a different ID number.
+    /// Returns whether the stored version of the source record in `assertion` has a resident ID number that its new attributes,
+    /// `statement`, do not give.
     fn had_other_number(&self, assertion: Assertion<'_>, statement: &Statement) -> bool {
         let previous = self.by_reference.get(assertion.id).and_then(|known| known.statement.as_ref()?.number.as_ref());
         previous.is_some_and(|previous| !statement.gives(&previous.hash))
     }
 
-    /// Accepts a record's update for its person. `doubts` can keep the remark that the ID number is someone else's.
+    /// Keeps an updated source record with `person` and adds its new attributes, `statement`, to that person. `doubts` is
+    /// empty, or holds the remark that the resident ID number is someone else's, in which case the number is not used for
+    /// matching.
     fn accept(
         &mut self,
         assertion: Assertion<'a>,
@@ -224,8 +232,9 @@ impl<'a> Batch<'a> {
         Decision { person, evidence, created: false, remarks: doubts.to_vec() }
     }
 
-    /// Handles a person without an ID number whose record now gives a number that another person holds. The claim is treated
-    /// as that of a new record.
+    /// Handles an updated record of `person`, who has no resident ID number, that now gives the number of `holder`. Keeps the
+    /// record with `person` and queues a review task. As for a new record, the number is transferred if the evidence favours
+    /// `person`.
     fn claim(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>, person: PersonNo, holder: PersonNo) -> Decision {
         let new_number = statement.number.as_ref().filter(|_| self.had_other_number(assertion, statement));
         let mut decision = self.accept(assertion, statement, person, &[OTHER_NAME]);
@@ -238,8 +247,8 @@ impl<'a> Batch<'a> {
         decision
     }
 
-    /// Raises a review task and leaves the stored record and its link unchanged. The query resolves to the first of the two
-    /// persons.
+    /// Queues an identity review task about `person` and `other` for an updated source record, leaving the stored record and
+    /// its assignment unchanged. The returned decision resolves the mention to `person`, with `reason` as a remark.
     fn raise_review(
         &mut self,
         assertion: Assertion<'a>,

@@ -22,8 +22,8 @@ pub(in crate::index) struct SurnamesByNumber {
 }
 
 impl Batch<'_> {
-    /// Returns the hashes of the ID numbers whose surname counts must be loaded, and starts tracking them. These are the
-    /// numbers that loaded persons or `statements` give but do not own.
+    /// Starts counting surnames for the resident ID numbers that loaded persons or `statements` (incoming records' attributes)
+    /// give but do not own. Returns those numbers' hashes, so that the caller can load the surnames already stored for them.
     pub(in crate::index) fn track_unowned_numbers<'s>(&mut self, statements: impl Iterator<Item = &'s Statement>) -> Vec<String> {
         let is_anothers = |statement: &Statement| {
             let named = self.holder(statement).zip(statement.name);
@@ -37,8 +37,9 @@ impl Batch<'_> {
         self.surnames.known.keys().cloned().collect()
     }
 
-    /// Adds a surname to a tracked ID number, and marks the number as shared at the threshold. Returns whether the surname
-    /// was newly counted.
+    /// Adds the hashed surname `name` to those seen with the resident ID number `hash`. At `SHARED_NUMBER_SURNAMES` surnames,
+    /// tells the matching engine that the number is shared by many persons. Returns false if the number is not tracked, the
+    /// surname is known, or the threshold was already reached.
     pub(in crate::index) fn add_surname(&mut self, hash: &str, name: &str) -> bool {
         let Some((term, names)) = self.surnames.known.get_mut(hash) else { return false };
         let counts = names.len() < SHARED_NUMBER_SURNAMES && names.insert(name.to_owned());
@@ -48,7 +49,9 @@ impl Batch<'_> {
         counts
     }
 
-    /// Counts the surname of a record being filed, if its ID number is not its own.
+    /// If a record being stored gives a resident ID number that is not its own, counts its surname for that number and queues
+    /// the pair for writing. This detects numbers that many persons share. `is_doubted` says that someone else holds the
+    /// number.
     pub(super) fn count_surname(&mut self, statement: &Statement, is_doubted: bool) {
         let Some((hash, term)) = self.unowned_number(statement, is_doubted) else { return };
         let Some(first) = surname(&self.context.rules, &statement.record) else { return };
@@ -59,8 +62,9 @@ impl Batch<'_> {
         }
     }
 
-    /// Returns the hash and term of an ID number that is doubted or is not evidence. Skips a newborn's number, which is known
-    /// to be the mother's.
+    /// Returns the keyed hash and the matching engine's term for the resident ID number in `statement`, if someone else holds
+    /// it (`is_doubted`) or it is not evidence of identity. Returns `None` otherwise, and for a newborn's number, which is
+    /// known to be the mother's.
     fn unowned_number(&self, statement: &Statement, is_doubted: bool) -> Option<(String, u64)> {
         if statement.number.is_some() && !is_doubted {
             return None;

@@ -22,7 +22,7 @@ pub struct Member {
     pub relation: String,
 }
 
-/// Returns the households of a person. `person` must be the current key.
+/// Returns the households that list a person as a member. `person` must be the current person key, not one retired by a merge.
 ///
 /// # Errors
 /// The database failed.
@@ -34,7 +34,8 @@ pub async fn of_person(store: &Store, person: &PersonKey) -> Result<Vec<Househol
     Ok(households)
 }
 
-/// Loads a household by key.
+/// Loads the household `key`, with the members from all source systems' descriptions of it. Returns `None` if it is unknown or
+/// has no listed members.
 ///
 /// # Errors
 /// The database failed.
@@ -62,7 +63,8 @@ pub async fn one(store: &Store, key: &str) -> Result<Option<Household>, Error> {
     Ok(Some(household))
 }
 
-/// Adds a row's member and system to the household. The latest description comes first and sets the member's relation.
+/// Adds a row's person and source system to `household`, unless already present. Rows of the latest family description come
+/// first, so that description sets the member's relation to the head.
 fn add(household: &mut Household, row: repository::ListedMember) {
     let repository::ListedMember { person_key, relation, system, .. } = row;
     if !household.members.iter().any(|member| member.person_key == person_key) {

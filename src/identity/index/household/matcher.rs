@@ -70,7 +70,8 @@ impl HouseholdMatcher {
         Ok(matcher)
     }
 
-    /// Records a source's current description of a family, and returns its previous one.
+    /// Sets, in memory, the current description of the family with the ID `source`, which belongs to `household`. Returns the
+    /// description that it replaces, if any.
     fn describe(&mut self, household: &str, source: String, family: FamilyDescription) -> Option<FamilyDescription> {
         let families = self.families.entry(household.to_owned()).or_default();
         *families.entry(family.clone()).or_default() += 1;
@@ -97,8 +98,8 @@ impl HouseholdMatcher {
         }
     }
 
-    /// Returns the household key of each family. Known families are processed first, so that members who left them no longer
-    /// count there.
+    /// Assigns each family, paired with its source ID, to a household, and returns the household keys in the same order. Known
+    /// families are processed first, so that members who left them no longer count there.
     pub fn assign_all(&mut self, keys: &IdentityKeys, families: &[(String, &Family)]) -> Vec<String> {
         let mut order: Vec<usize> = (0..families.len()).collect();
         order.sort_by_key(|at| !self.sources.contains_key(&families[*at].0));
@@ -109,8 +110,8 @@ impl HouseholdMatcher {
         found
     }
 
-    /// Assigns a family to its previous household, else to the household with which it shares the most members, else to a new
-    /// one.
+    /// Assigns the family with the ID `source` to its previous household, else to the matching household with which it shares
+    /// the most members, else to a new household. Updates the in-memory membership and returns the household key.
     fn assign(&mut self, keys: &IdentityKeys, source: &str, family: &Family) -> String {
         let members: BTreeSet<PersonKey> = family.members.iter().map(|(member, _)| member.clone()).collect();
         let existing = self.sources.get(source).cloned();
@@ -126,8 +127,9 @@ impl HouseholdMatcher {
         key
     }
 
-    /// Finds the household that best matches a new family. Checks only the households of its members, because a batch has
-    /// thousands of others.
+    /// Returns the key of the household that shares the most members with a new family, at least half of the larger group.
+    /// Returns `None` if there is none, or the family has split off from it. Only the members' own households are checked,
+    /// because a batch has thousands of others.
     fn best_match(&self, members: &BTreeSet<PersonKey>, system: &System, division: &str) -> Option<String> {
         let homes = members.iter().filter_map(|member| self.homes.get(member));
         let (few, many): (Vec<_>, Vec<_>) = homes.partition(|homes| homes.len() <= MAX_HOUSEHOLDS_PER_PERSON);
@@ -150,7 +152,8 @@ impl HouseholdMatcher {
     }
 }
 
-/// Returns whether the shared members are at least half of the larger group.
+/// Returns whether `shared`, the number of members common to two groups of sizes `one` and `other`, is nonzero and at least
+/// half of the larger group.
 fn overlaps(shared: usize, one: usize, other: usize) -> bool {
     shared > 0 && shared * 2 >= one.max(other)
 }

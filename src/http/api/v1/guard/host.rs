@@ -12,7 +12,8 @@ use super::super::problem::{MISMATCH, Problem};
 use server::{listen::ListenAddress, tls::Peer};
 use settings::{ANY_HOST, Http};
 
-/// Checks the signed `authority` (host and optional port) against `http.hosts`, else `http.url`, else the listener's own address.
+/// Rejects a request whose signed `authority` (host and optional port) does not name this hub. Compares it with the setting
+/// `http.hosts` if set, else with `http.url`, else with the listener's own address.
 pub(super) fn check(http: &Http, authority: &str, request: &Extensions) -> Result<(), Problem> {
     let is_ours = if !http.hosts.is_empty() {
         http.hosts.iter().any(|host| host == ANY_HOST || is_host(host, authority))
@@ -28,14 +29,17 @@ pub(super) fn check(http: &Http, authority: &str, request: &Extensions) -> Resul
         .detail("the request was signed for a host that is not in the hub's `http.hosts`, or a proxy has changed `Host`"))
 }
 
-/// A configured host without a port matches every port.
+/// Returns whether `authority` (host and optional port) names the configured `host`, ignoring case. A configured host without a
+/// port matches every port.
 fn is_host(host: &str, authority: &str) -> bool {
     authority
         .split_at_checked(host.len())
         .is_some_and(|(start, rest)| start.eq_ignore_ascii_case(host) && (rest.is_empty() || rest.starts_with(':')))
 }
 
-/// Every machine is `localhost` to itself, including one that runs a sandbox, so only a local caller may sign for a loopback name.
+/// Returns whether `authority` names the address and port of the listener that received the request, or `None` if that cannot
+/// be determined. Only a local caller may sign for a loopback name, because every machine is `localhost` to itself, including a
+/// sandbox.
 fn is_listen_address(authority: &str, request: &Extensions) -> Option<bool> {
     let ListenAddress(listen) = request.get::<ListenAddress>()?;
     let (scheme, caller) = match request.get::<ConnectInfo<Peer>>() {

@@ -32,7 +32,8 @@ pub(super) fn trace_id(headers: &HeaderMap) -> String {
     )
 }
 
-/// Adds the trace ID, renders the error body, handles ETags and compresses the response.
+/// Prepares an API response for sending: adds the trace ID to the headers and any error body, sets the ETag of a successful GET
+/// (responding 304 if it matches), and compresses the body. Very large bodies get no ETag or compression.
 pub(super) async fn finish(response: Response, trace: &str, method: &Method, request_headers: &HeaderMap) -> Response {
     let response = match response.extensions().get::<ProblemMarker>() {
         Some(ProblemMarker(problem)) => problem.respond(trace),

@@ -70,9 +70,10 @@ async fn check(api: &Api, candidate: &Candidate, message: &Message<'_>, body: &[
     Ok(Caller { partner: key.partner, serial: key.serial })
 }
 
-/// Records the nonces of all signatures on the request, and rejects a replay. If only the accepted one were recorded, a
-/// request with two signatures could be replayed with the first removed. Nonces are written to the database before the
-/// handler runs, so they survive a restart.
+/// Stores the nonces of all signatures on the request in the database, before the handler runs, so that they survive a restart.
+/// Fails if a nonce was used before or a signature is future-dated.
+///
+/// If only the accepted signature's nonce were stored, a request with two signatures could be replayed with the first removed.
 async fn consume_nonces(api: &Api, partner: &str, found: &[Candidate], now: i64) -> Result<(), Problem> {
     // A future-dated signature could still be valid after its nonce has expired.
     if found.iter().any(|candidate| candidate.created > now + MAX_CLOCK_SKEW) {

@@ -105,7 +105,8 @@ typed_handler!(A B);
 typed_handler!(A B C);
 typed_handler!(A B C D);
 
-/// Returns the bodies of an operation. A test checks that no operation is missing here.
+/// Returns the request and response body types of an API operation, taken from its handler's signature. An unlisted operation
+/// gets empty bodies, and a test checks that every operation is listed.
 pub(super) fn of(operation: &Operation) -> Bodies {
     match operation.id {
         "describe" => super::json.bodies(),
@@ -175,7 +176,8 @@ pub(super) fn of(operation: &Operation) -> Bodies {
     }
 }
 
-/// Returns the schemas of all bodies as one JSON object, keyed by component name.
+/// Returns the JSON Schemas of all request and response bodies of the partner API as one object, keyed by OpenAPI component
+/// name.
 pub(super) fn components() -> Value {
     let settings = SchemaSettings::draft2020_12()
         .with(|settings| settings.definitions_path = "/components/schemas".into())

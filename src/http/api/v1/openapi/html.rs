@@ -67,7 +67,7 @@ fn fields(page: &mut String, name: &str, shape: &Value) {
     page.push_str("</table>");
 }
 
-/// Renders a short HTML description of a field's type.
+/// Renders the type of a field, given as its JSON Schema `shape`, as short HTML for the API reference.
 fn kind(shape: &Value) -> String {
     if let Some(name) = shape["$ref"].as_str().and_then(|name| name.rsplit('/').next()) {
         return link(name);

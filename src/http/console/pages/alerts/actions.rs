@@ -19,22 +19,24 @@ use errors::Fault;
 use model::china::division;
 use supervision::actions::{self, ActionRequest, AlertAction, AlertTask};
 
-/// Loads an alert if it belongs to, or was delegated to, a division that the viewer may see.
+/// Loads the supervision alert `id` if it belongs to, or was delegated to, an administrative division that the viewer may see.
+/// Fails with not-found otherwise.
 pub(super) async fn load_visible(console: &Console, viewer: &Viewer, id: &str) -> Result<AlertTask, Fault> {
     let task = actions::task(&console.hub.store, id).await.map_err(|_| not_found())?;
     let is_delegated = !task.delegated_to.is_empty() && viewer.sees(&task.delegated_to);
     if viewer.sees(&task.division) || is_delegated { Ok(task) } else { Err(not_found()) }
 }
 
-/// Returns whether the viewer may act on an alert. An alert that a rule assigns to the prefecture or province may be about
-/// the county itself, as with R10. The county can then only view it, until it is delegated there.
+/// Returns whether the viewer may act on a supervision alert that the division `owner` is responsible for. An alert assigned to
+/// the prefecture or province may be about the county itself, as with rule R10. The county can then only view it, until it is
+/// delegated there.
 pub(super) fn is_in_charge(viewer: &Viewer, owner: &str, delegated_to: &str) -> bool {
     let is_above_counties = matches!(division::stem(owner).len(), 2 | 4);
     !is_above_counties || viewer.sees(owner) || viewer.sees(delegated_to)
 }
 
-/// Returns the codes and names of the townships to which an account in `viewer_division` may delegate an alert. These are the
-/// townships of the alert's county. An account below county level gets none.
+/// Returns the codes and names of the townships in a supervision alert's county, to which an account in `viewer_division` may
+/// delegate the alert. The list is empty for an account below county level.
 fn townships(viewer_division: &str, alert_division: &str) -> Vec<(String, &'static str)> {
     if viewer_division.len() > "220101".len() {
         return Vec::new();
@@ -44,7 +46,7 @@ fn townships(viewer_division: &str, alert_division: &str) -> Vec<(String, &'stat
     towns.map(|one| ((one.code / 1_000).to_string(), one.name)).filter(|(digits, _)| digits.starts_with(county)).collect()
 }
 
-/// Builds the form with the actions that the alert's state allows.
+/// Builds the form for handling a supervision alert: claim, delegate, close or suppress if it is open, and otherwise reopen.
 pub(super) fn action_form(viewer: &Viewer, task: &AlertTask) -> Part {
     let lang = viewer.lang;
     let button = |action: AlertAction, label: &str| Button { name: "deed", value: action.as_str(), label: label.to_owned() };
@@ -73,7 +75,8 @@ pub(super) fn action_form(viewer: &Viewer, task: &AlertTask) -> Part {
     Part::Form(Form { caption, action: format!("/console/alerts/{}", task.id), method: "post", inputs, buttons })
 }
 
-/// Handles `POST /console/alerts/{id}`: applies an action to an alert.
+/// Handles `POST /console/alerts/{id}`: claims, delegates, closes, suppresses or reopens a supervision alert. Fails if the
+/// alert has changed since the form was shown.
 pub(in super::super) async fn act(State(console): State<Arc<Console>>, Path(id): Path<String>, form: SubmittedForm) -> Response {
     match apply_action(&console, &form, &id).await {
         Ok(()) => Redirect::to(&format!("/console/alerts/{id}")).into_response(),

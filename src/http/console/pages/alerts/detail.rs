@@ -74,7 +74,8 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
     Ok(page.table_or(lang.t("办理记录", "Actions taken"), &heads, history.iter().map(|act| row(lang, act)).collect(), none))
 }
 
-/// Returns the rule's note about its limitations, if it has one.
+/// Returns the note that describes the limitations of the supervision rule `id`, or `None` if the rule is unknown or has no
+/// note in this language.
 fn note_of<'a>(rules: &'a [Rule], lang: Lang, id: &str) -> Option<&'a str> {
     let form = &rules.iter().find(|rule| rule.definition.id == id)?.definition;
     let note = match lang {
@@ -84,8 +85,8 @@ fn note_of<'a>(rules: &'a [Rule], lang: Lang, id: &str) -> Option<&'a str> {
     (!note.is_empty()).then_some(note)
 }
 
-/// Builds a history row. ID numbers in the note are redacted here, because notes are stored as written and every role can
-/// read them.
+/// Builds the table row for one action in an alert's history. Resident ID numbers in the officer's note are redacted here,
+/// because notes are stored as written and every role can read them.
 fn row(lang: Lang, act: &actions::AlertHistoryEntry) -> Vec<Cell> {
     vec![
         format_timestamp(act.at).into(),

@@ -22,7 +22,7 @@ const REPLACED_ZH: &str =
 const REPLACED_EN: &str = "This record no longer applies, because another record with the same number has replaced it. Unless that was a \
      correction, ask the source to send it again under a different number.";
 
-/// Builds the timeline of an alert's evidence records with their masked values.
+/// Builds the timeline of the records that triggered the supervision alert `id`, with their values masked.
 pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Result<Part, Fault> {
     let (lang, store) = (viewer.lang, &console.hub.store);
     let alert = alert_origin(store, id).await.map_err(|error| error.fault())?.ok_or_else(not_found)?;
@@ -73,7 +73,8 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
     Ok(Part::Steps { caption: lang.t("为什么预警", "Evidence").to_owned(), steps: steps.into_values().collect() })
 }
 
-/// Builds a timeline step that links to one version of the alert's record and shows none of its values.
+/// Builds a step of the evidence timeline that links to one version of the record that triggered the alert, without showing its
+/// values. `event` is that version's event ID.
 fn version(console: &Console, lang: Lang, alert: &AlertOrigin, event: &str) -> Step {
     Step {
         at: format_timestamp(alert.at).get(..10).unwrap_or_default().to_owned(),
@@ -86,9 +87,9 @@ fn version(console: &Console, lang: Lang, alert: &AlertOrigin, event: &str) -> S
     }
 }
 
-/// Prepends a deletion notice if the source deleted the record. The rules keep a deleted record's last version, and a
-/// finished alert still refers to it, so it must not look current. The deletion date is shown if known, because an alert may
-/// depend on it.
+/// Prepends a deletion notice to an evidence record's display `lines` if `deleted_on` is `Some`. The supervision rules keep a
+/// deleted record's last version, and a finished alert still refers to it, so it must not look current. The date is shown
+/// unless empty, because an alert may depend on it.
 fn with_deletion_notice(lang: Lang, mut lines: Vec<String>, deleted_on: Option<&str>) -> Vec<String> {
     if let Some(day) = deleted_on {
         if !day.is_empty() {
@@ -99,8 +100,8 @@ fn with_deletion_notice(lang: Lang, mut lines: Vec<String>, deleted_on: Option<&
     lines
 }
 
-/// Removes the record link from a step if the viewer may not see the record's division. A delegated alert may rest on another
-/// county's record, and its evidence is still summarized.
+/// Replaces the record link of an evidence timeline step with a notice unless `is_visible`, which says that the viewer may see
+/// the record's division. A delegated alert may rest on another county's record, whose masked values are still shown.
 fn restrict_to_division(lang: Lang, mut step: Step, is_visible: bool) -> Step {
     if !is_visible {
         step.href.clear();
@@ -113,7 +114,8 @@ fn restrict_to_division(lang: Lang, mut step: Step, is_visible: bool) -> Step {
     step
 }
 
-/// Returns the date or month that a fact refers to, in a format that sorts chronologically.
+/// Returns the date or month that an evidence record refers to, taken from the first of several known fields such as `died_on`,
+/// in a format that sorts chronologically. Returns `None` if it has none of them.
 fn day(body: &Value) -> Option<String> {
     let fields = [
         "died_on",
@@ -135,7 +137,8 @@ fn day(body: &Value) -> Option<String> {
     })
 }
 
-/// Formats the stored fields of a fact as masked `name：value` lines.
+/// Formats the values that the supervision rules stored for a record as masked `name：value` lines. List items and fields
+/// outside the dataset's schema are omitted.
 fn fact_lines(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec<String> {
     let schema = console.hub.registry.latest(&dataset.into());
     let mut lines = Vec::new();

@@ -49,8 +49,8 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
     }
 }
 
-/// Replaces person keys in the tables with masked names. Names are encrypted individually, so only the displayed ones are
-/// decrypted.
+/// Replaces the person index keys in the page's table cells with those persons' masked names. Names are encrypted individually,
+/// so only the displayed ones are decrypted.
 async fn fill_masked_names(console: &Console, page: &mut Page) -> Result<(), Fault> {
     let tables = page.parts.iter_mut().filter_map(|part| if let Part::Table(table) = part { Some(table) } else { None });
     let mut cells: Vec<&mut Cell> =

@@ -17,8 +17,8 @@ use versions::repository::alert_list::{AlertFilter, AlertOrder, SearchMatches, S
 /// Severity levels in sort order, most severe first.
 const SEVERITIES: [&str; 3] = ["high", "medium", "low"];
 
-/// Returns the alerts of the requested page and the total count. If search results still need sorting, returns all of them
-/// without a count.
+/// Returns the supervision alerts on the table page that the viewer requested, and the total number that match. If the viewer
+/// both searches and sorts, returns all matches with `None` as the count, for the caller to sort.
 pub(super) async fn select_alerts(
     console: &Console,
     viewer: &Viewer,
@@ -71,7 +71,8 @@ pub(super) async fn select_alerts(
     Ok((filter.page(store, AlertOrder::Names(order, &names), params.descending, rows).await?, usize::try_from(all).ok()))
 }
 
-/// Translates a search term into filters on the list's columns. Person names are not searched.
+/// Translates a search term into the rules, severities, divisions, officers, due date and amount that it matches in the alert
+/// list. Person names are not searched.
 async fn search_filters(console: &Console, lang: Lang, term: &str) -> Result<SearchMatches, db::Error> {
     let lower = normalize_input(term).to_lowercase();
     let has = |text: &str| normalize_input(text).to_lowercase().contains(&lower);
@@ -103,7 +104,8 @@ fn divisions_matching(term: &str) -> Vec<String> {
     highest.map(|one| stem(&format!("{:012}", one.code)).to_owned()).collect()
 }
 
-/// Parses a search term as a half-open range of amounts in fen. A whole number of yuan matches any cents.
+/// Parses a search term in yuan as a half-open range of amounts in fen (0.01 yuan). A whole number matches any decimals, so `5`
+/// gives `(500, 600)`. Returns `None` if the term is not an amount.
 fn amount(term: &str) -> Option<(i64, i64)> {
     let fen: i64 = money::yuan(term).ok()?.replace('.', "").parse().ok()?;
     Some((fen, fen + if term.contains('.') { 1 } else { 100 }))

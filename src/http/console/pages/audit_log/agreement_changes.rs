@@ -51,7 +51,8 @@ fn cells(console: &Console, lang: Lang, row: &AuditRow) -> Vec<Cell> {
     ]
 }
 
-/// Returns a partner's name, or its slug if the partner file was removed, so that an auditor can still identify it.
+/// Returns a partner's `name` on Chinese pages. Returns its slug on English pages, or if the partner file was removed, so that
+/// an auditor can still identify it.
 fn partner<'a>(lang: Lang, slug: &'a str, name: Option<&'a str>) -> &'a str {
     lang.t(name.unwrap_or(slug), slug)
 }

@@ -52,7 +52,8 @@ impl AuditFilter {
     }
 }
 
-/// Builds the `LIKE` patterns that match an officer's entries. They are empty if `name` is empty.
+/// Builds the three SQL `LIKE` patterns that find the account `name` in the JSON of audit log entries: in `by`, at the start of
+/// `reason`, or in `who`. The patterns are empty if `name` is empty.
 fn patterns(name: &str) -> [String; 3] {
     // No account name contains these characters. Replace them, because removing them could leave an empty name that matches
     // everyone.
@@ -65,13 +66,14 @@ fn patterns(name: &str) -> [String; 3] {
     [format!("%\"by\":\"{name}\"%"), format!("%\"reason\":\"{name}: %"), format!("%\"who\":\"{name}\"%")]
 }
 
-/// Returns the sequence number of a chain's last row before the time `at`.
+/// Returns the position of the last row that the audit log hash chain `chain` received before `at`, in Unix milliseconds.
 async fn last_seq_before(store: &Store, chain: &str, at: i64) -> Result<i64, db::Error> {
     Ok(ledger::page::first_since(store, chain, at).await? - 1)
 }
 
-/// Loads the newest filtered rows for one table: 0 for accesses, 1 for decisions, 2 for logins, 3 for agreements. Returns the
-/// requested page and the total count, or all rows without a count if the table is sorted, searched or exported.
+/// Loads the newest audit log rows that match `filter` for one `table`: 0 for data accesses, 1 for decisions, 2 for logins, 3
+/// for agreement changes. Returns the requested page and the total count, or all rows without a count if the table is sorted,
+/// searched or exported.
 pub(super) async fn rows(
     store: &Store,
     viewer: &Viewer,

@@ -52,15 +52,17 @@ pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &Citiz
     page.table(lang.t("各系统登记的信息", "Records by source system"), &heads, rows.collect())
 }
 
-/// Loads a person's latest facts, newest first. The limit is shared evenly between datasets, so that years of payments do not
-/// crowd out the case they belong to.
+/// Loads up to `MAX_ROWS` of the record values that the supervision rules hold about the person with the index keys `keys`
+/// (JSON), newest first. The limit is shared evenly between datasets, so that years of payments do not crowd out the case they
+/// belong to.
 async fn facts(store: &Store, keys: &str) -> Result<Vec<CitizenFact>, db::Error> {
     let mut facts = newest_facts_of_persons(store, keys, MAX_ROWS).await?;
     facts.sort_by_key(|fact| std::cmp::Reverse(fact.at));
     Ok(facts)
 }
 
-/// Adds the table of the person's cases, payments and other entitlements, from the facts stored for supervision rules.
+/// Adds the table of a person's cases, payments and other entitlements, from the record values stored for the supervision
+/// rules. `keys` holds the person's index keys as JSON. `plain` unmasks the records in the viewer's division.
 pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, keys: &str, plain: bool) -> Result<Page, db::Error> {
     let lang = viewer.lang;
     let facts = facts(&console.hub.store, keys).await?;
@@ -86,8 +88,9 @@ pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, key
     Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none).note_limit_at(lang, MAX_ROWS))
 }
 
-/// Returns whether a record may be shown unmasked, and the cell that links to it. A record of another division stays masked
-/// and only names that division, as in alerts. The officer still learns of the benefit and whom to ask.
+/// Returns whether a record of `division` may be shown unmasked (`plain` says whether that was requested), and a cell linking
+/// to it at `href`. A record outside the viewer's division stays masked, and the cell only names its division. The officer
+/// still learns of the benefit and whom to ask.
 fn record_access(viewer: &Viewer, division: &str, plain: bool, href: String) -> (bool, Cell) {
     let lang = viewer.lang;
     if viewer.sees(division) {
@@ -130,7 +133,8 @@ pub(super) async fn disclosures(console: &Console, lang: Lang, page: Page, citiz
     Ok(page.note_limit_if(lang, citizen.deliveries.len() > MAX_DELIVERIES))
 }
 
-/// Adds the table of users who opened the person's file or unmasked the person's records.
+/// Adds the table of console users who opened a person's file or unmasked that person's records. `keys` holds the person's
+/// index keys as JSON.
 pub(super) async fn access_history(console: &Console, lang: Lang, page: Page, keys: &str) -> Result<Page, db::Error> {
     let accesses = joins::accesses_to_persons(&console.hub.store, keys, MAX_ROWS).await?;
     let rows = accesses.iter().map(|access| {

@@ -53,7 +53,8 @@ pub(super) fn waiting<'a>(viewer: &Viewer, scope: &'a DisasterScope) -> PendingR
 }
 
 impl PendingReports<'_> {
-    /// Builds the form that approves all reports without warnings at once. A confirmation page follows.
+    /// Builds the form that approves at once, after a confirmation page, the pending disaster reports that have no plausibility
+    /// warnings. Returns `None` if there are fewer than two, or the viewer may not decide.
     pub fn bulk_approve_form(&self, viewer: &Viewer, scope: &DisasterScope) -> Option<Part> {
         let clear: Vec<&Report> = self.reports.iter().filter(|(_, warnings)| *warnings == 0).map(|(report, _)| *report).collect();
         if clear.len() < 2 || !viewer.may(Permission::Decide) {
@@ -95,8 +96,8 @@ impl PendingReports<'_> {
         page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), self.reports.iter().map(row).collect(), none)
     }
 
-    /// Adds the table of reports that are not pending at this office. It is where a township sees that a report was returned,
-    /// and why.
+    /// Adds the table of the disaster's reports that do not await this office's review, returned reports first. A township sees
+    /// there that its report was returned for correction, and why.
     pub fn rest(&self, lang: Lang, page: Page, scope: &DisasterScope) -> Page {
         let pending: BTreeSet<&str> = self.reports.iter().map(|(report, _)| report.key.as_str()).collect();
         let mut rest: Vec<&Report> = scope.reports.iter().filter(|report| !pending.contains(report.key.as_str())).collect();
@@ -120,7 +121,7 @@ impl PendingReports<'_> {
     }
 }
 
-/// Formats a report's type and sequence number, such as 续报（第 3 报）.
+/// Formats a disaster report's type and its number in the series of reports, such as 续报（第 3 报）, "follow-up report, no. 3".
 pub(super) fn kind(lang: Lang, report: &Report) -> String {
     let name = entry(lang, "disaster_report_type", &report.report_type);
     match lang {
@@ -129,12 +130,14 @@ pub(super) fn kind(lang: Lang, report: &Report) -> String {
     }
 }
 
-/// Encodes reports as `key@revision` for a form, so that an action applies only to the revision that was shown.
+/// Encodes disaster reports as space-separated `key@revision` values for a form, so that an action applies only to the
+/// revisions that were shown.
 pub(super) fn tokens(reports: &[&Report]) -> String {
     reports.iter().map(|report| format!("{}@{}", report.key, report.revision)).collect::<Vec<_>>().join(" ")
 }
 
-/// Handles `POST /console/disasters/{event}`: approves or returns reports.
+/// Handles `POST /console/disasters/{event}`: after a confirmation page, approves the selected disaster reports or returns them
+/// to their senders for correction.
 pub(in super::super::super) async fn act(
     State(console): State<Arc<Console>>,
     Path(event): Path<String>,
@@ -147,8 +150,8 @@ pub(in super::super::super) async fn act(
     }
 }
 
-/// Returns the confirmation page, or performs the action once it is confirmed. Afterwards, returns a page only if some
-/// reports failed.
+/// Returns the confirmation page for approving or returning the disaster reports selected in `form`. Once confirmed, applies
+/// the action and returns `None`, or a page of failures if some of several reports failed. Cancelling also returns `None`.
 async fn confirm_or_apply(console: &Console, form: &form::SubmittedForm, event: &str) -> Result<Option<Page>, Fault> {
     let (viewer, fields) = (&form.viewer, &form.fields);
     viewer.need(Permission::Decide)?;
@@ -194,7 +197,8 @@ async fn confirm_or_apply(console: &Console, form: &form::SubmittedForm, event: 
     }
 }
 
-/// Builds the confirmation page that lists the reports and the action.
+/// Builds the page on which an officer confirms approving or returning the `chosen` disaster reports, each paired with the
+/// revision that was shown.
 fn confirm(lang: Lang, scope: &DisasterScope, report_action: ReportAction, chosen: &[(&Report, i64)], reason: &str) -> Page {
     let (title, caption, value, confirm_label) = match report_action {
         ReportAction::Return => (
@@ -240,7 +244,8 @@ fn confirm(lang: Lang, scope: &DisasterScope, report_action: ReportAction, chose
     page.with(Part::Form(Form { caption: lang.t("确认", "Confirm").to_owned(), action, method: "post", inputs, buttons }))
 }
 
-/// Builds the result page that lists the reports that could not be processed, with the reasons.
+/// Builds the result page that lists the disaster reports on which an action `failed`, with the errors. `all` is the number of
+/// reports attempted.
 pub(super) fn failures_page(lang: Lang, scope: &DisasterScope, all: usize, failed: &[(&Report, Fault)]) -> Page {
     let done = all - failed.len();
     let text = match lang {

@@ -17,7 +17,8 @@ const RIGHT: i64 = 288;
 const TOP: i64 = 22;
 const ZERO: i64 = 88;
 
-/// Adds a chart for each main indicator that was reported on at least two days.
+/// Adds a day-by-day line chart for each charted disaster indicator that has at least two days of data, for the administrative
+/// division `of` up to the time `at`.
 pub(super) fn curves(lang: Lang, mut page: Page, reports: &[Report], of: &str, at: i64) -> Page {
     let days = trend::days(reports, of, at);
     for code in CHARTED_INDICATORS {

@@ -12,7 +12,8 @@ use disaster::view::{CasualtyShortfall, View};
 /// Maximum number of places named per category. Beyond that, only the count is shown.
 const MAX_NAMED: usize = 12;
 
-/// Adds the table of townships with a missing report, longest overdue first.
+/// Adds the table of townships that owe a disaster report, longest overdue first. `at` is the current time in Unix
+/// milliseconds.
 pub(super) fn missing(lang: Lang, page: Page, summary: &View, at: i64) -> Page {
     let places = &summary.places;
     let silent = places.silent.iter().map(|place| (place, lang.t("未上报，或报告未计入", "no report, or none that counts")));
@@ -39,7 +40,8 @@ pub(super) fn missing(lang: Lang, page: Page, summary: &View, at: i64) -> Page {
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), all.into_iter().map(row).collect(), none)
 }
 
-/// Adds the table of reports that were late, returned, not counted or possibly duplicated.
+/// Adds the table of disaster reports that were late, returned for correction, not counted or possibly duplicated. Adds nothing
+/// if there are none.
 pub(super) fn irregular_reports(lang: Lang, page: Page, summary: &View) -> Page {
     let places = &summary.places;
     let named = |codes: &[String]| {
@@ -86,8 +88,8 @@ pub(super) fn irregular_reports(lang: Lang, page: Page, summary: &View) -> Page 
     page.table(lang.t("迟报和未计入的报告", "Late and uncounted reports"), &heads, rows)
 }
 
-/// Adds the table of divisions that reported more dead and missing than their subdivisions. It is for the submitted report,
-/// and is a table because an exported workbook has no notes.
+/// Adds the table of divisions that reported more dead and missing than their subdivisions did, if there are any. It appears in
+/// the official disaster report, and is a table because an exported workbook has no notes.
 pub(super) fn higher(lang: Lang, page: Page, summary: &View) -> Page {
     let rows: Vec<Vec<Cell>> = summary.places.higher.iter().map(|one| excess_casualty_cells(lang, summary, one).into()).collect();
     if rows.is_empty() {

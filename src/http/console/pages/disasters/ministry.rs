@@ -35,7 +35,8 @@ use ledger::{
 /// The purpose named in the ministry's sharing agreement.
 const PURPOSE: &str = "national-report";
 
-/// Returns the link to the ministry page with the number of reports ready, if the viewer's office may report to the ministry.
+/// Returns the link to the page for reporting this disaster to the Ministry of Civil Affairs, with the number of reports ready.
+/// Returns `None` unless the viewer's office may report and `scope` is its own division.
 pub(super) fn link(viewer: &Viewer, scope: &DisasterScope) -> Option<Part> {
     let office = office(viewer);
     let overview = ministry_report::ministry_overview(&scope.event, &scope.reports, &office, scope.at);
@@ -51,7 +52,8 @@ pub(super) fn link(viewer: &Viewer, scope: &DisasterScope) -> Option<Part> {
     Some(Part::Link { text, href: format!("/console/disasters/{}/ministry", scope.event) })
 }
 
-/// Handles `GET /console/disasters/{event}/ministry`: shows the page, or exports it as a workbook with `book=1`.
+/// Handles `GET /console/disasters/{event}/ministry`: shows the disaster figures that the viewer's office can send to the
+/// Ministry of Civil Affairs, and earlier submissions. With `book=1`, exports the page as an XLSX workbook.
 pub(in super::super::super) async fn page(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -116,7 +118,8 @@ pub(super) fn title(lang: Lang, office: &str) -> String {
     }
 }
 
-/// Hashes the keys and revisions of the reports shown, so that a change before submission is detected.
+/// Returns the hex SHA-256 of the keys and revisions of the disaster reports that are ready for the ministry, so that a change
+/// between display and submission is detected.
 pub(super) fn fingerprint(ready: &[&Report]) -> String {
     hex::encode(Sha256::digest(actions::tokens(ready)))
 }
@@ -149,7 +152,8 @@ fn add_summary(
     )
 }
 
-/// Adds the table that compares each verified figure with the one last reported to the ministry.
+/// Adds the table that compares each disaster indicator's approved total with the total last reported to the ministry, and
+/// highlights changes.
 fn figures(lang: Lang, page: Page, overview: &MinistryOverview<'_>) -> Page {
     let (now, before) = (&overview.verified.totals, &overview.reported.totals);
     let codes: BTreeSet<&str> = now.keys().chain(before.keys()).map(String::as_str).chain(MAIN_INDICATORS).collect();
@@ -163,7 +167,8 @@ fn figures(lang: Lang, page: Page, overview: &MinistryOverview<'_>) -> Page {
     page.table(caption, &heads.split('|').collect::<Vec<_>>(), codes.iter().map(row).collect())
 }
 
-/// Adds the table of townships whose latest figures are not included, with the office that must act next.
+/// Adds the table of townships whose latest disaster figures are missing from the report to the ministry, with the reason and
+/// the level of office that must act next.
 fn left_out(lang: Lang, page: Page, scope: &DisasterScope, overview: &MinistryOverview<'_>) -> Page {
     let row = |(place, report): &(String, Option<&Report>)| {
         let is_uncounted = report.is_some_and(|report| overview.uncounted.contains(report.key.as_str()));
@@ -192,7 +197,8 @@ fn left_out(lang: Lang, page: Page, scope: &DisasterScope, overview: &MinistryOv
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), overview.left_out.iter().map(row).collect(), none)
 }
 
-/// Adds the table of earlier submissions: who sent them, and how many of their reports were corrected since.
+/// Adds the table of earlier submissions of disaster reports to the ministry: who sent each, and how many of its reports were
+/// corrected since.
 fn submission_history(lang: Lang, page: Page, sent: &[MinistrySubmission]) -> Page {
     let row = |one: &MinistrySubmission| {
         let late = if one.late == 0 { lang.t("按时", "on time").to_owned() } else { format_duration(lang, one.late) };
@@ -225,7 +231,8 @@ fn submission_history(lang: Lang, page: Page, sent: &[MinistrySubmission]) -> Pa
     )
 }
 
-/// Describes how many of the submitted reports the ministry has fetched, and how many are waiting.
+/// Returns a sentence saying how many deliveries of the submitted reports on the disaster `event` the ministry has fetched, and
+/// how many are waiting. `stem` is the code prefix of the reporting division.
 async fn pickup_summary(console: &Console, lang: Lang, event: &str, stem: &str) -> Result<String, db::Error> {
     let event_ids = disaster::reported_event_ids(&console.hub.store, event, stem).await?;
     let delivery = |line: &LedgerRow| {

@@ -86,8 +86,8 @@ struct DisasterScope {
 }
 
 impl DisasterScope {
-    /// Loads a disaster's reports for a division. A merged event number resolves to the disaster it was merged into, because
-    /// a county's list may show only the old number.
+    /// Loads the reports of the disaster `event` within the administrative division `of`, a 12-digit code. If the disaster was
+    /// merged into another, loads that other disaster, because a county's list may show only the old number.
     async fn of(store: &Store, event: &str, of: String) -> Result<Self, db::Error> {
         let event = disaster::merge_target(store, event).await?;
         let reports = disaster::load(store, &event, stem(&of)).await?;
@@ -95,8 +95,8 @@ impl DisasterScope {
     }
 }
 
-/// Loads a disaster for the `requested` division, or for the viewer's own. Fails with not-found if the viewer may not see the
-/// division or it has no reports.
+/// Loads the reports of the disaster `event` in the `requested` administrative division, or by default the viewer's own. Fails
+/// with not-found if the viewer may not see the division or it has no reports.
 async fn load_scope(console: &Console, viewer: &Viewer, event: &str, requested: Option<String>) -> Result<DisasterScope, Fault> {
     let of = pad_division_code(&requested.unwrap_or_else(|| office(viewer)));
     if !viewer.sees(&of) || division::normalise(&of).is_err() {
@@ -230,7 +230,8 @@ fn totals(lang: Lang, page: Page, summary: &View, published: &[AgencyFigures]) -
     page.table(lang.t("全部指标", "All indicators"), &heads, codes.into_iter().map(row).collect())
 }
 
-/// Adds the button that opens the parent division, if the viewer may see it.
+/// Adds the button that opens the disaster's summary for the parent of the administrative division `of`, if there is a parent
+/// that the viewer may see.
 fn add_parent_link(lang: Lang, page: Page, viewer: &Viewer, event: &str, of: &str) -> Page {
     let above = division::parent(of).filter(|above| viewer.sees(above));
     let Some(above) = above else { return page };

@@ -15,7 +15,8 @@ use model::china::{codes::CodeLists, division};
 /// The main indicators, which come first in every report to the ministry.
 pub(super) const MAIN_INDICATORS: [&str; 8] = ["A02", "A03", "A04", "A06", "A09", "B02", "C01", "D01"];
 
-/// Formats a figure with thousands separators. Decimal figures are stored as strings.
+/// Converts a disaster figure into a table cell with thousands separators. `value` is a JSON number, or a string for figures
+/// with decimals.
 pub(super) fn figure(value: &Value) -> Cell {
     let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let (whole, decimals) = text.split_once('.').unwrap_or((&text, ""));
@@ -24,7 +25,8 @@ pub(super) fn figure(value: &Value) -> Cell {
     Cell::number(format!("{}{point}{decimals}", thousands(number)))
 }
 
-/// Returns the cell for an indicator's figure. An unreported figure is shown as a dash, not as zero.
+/// Returns the table cell for the figure of the disaster indicator `code`, such as `A02`. An unreported figure is shown as a
+/// dash, not as zero.
 pub(super) fn figure_cell(figures: &BTreeMap<String, Value>, code: &str) -> Cell {
     figures.get(code).map_or_else(|| Cell::from("–").with_style("number none"), figure)
 }
@@ -42,7 +44,7 @@ pub(super) fn indicator(lang: Lang, code: &str) -> String {
     entry(lang, "disaster_indicators", code)
 }
 
-/// Returns the localized unit of an indicator.
+/// Returns the localized unit of measure, such as persons or hectares, of the disaster indicator `code`.
 pub(super) fn unit(lang: Lang, code: &str) -> String {
     let found = CodeLists::embedded().get("disaster_indicators").and_then(|list| list.find(code));
     let zh = found.and_then(|entry| entry.more.get("unit")).map_or("", String::as_str);
@@ -59,7 +61,7 @@ pub(super) fn unit(lang: Lang, code: &str) -> String {
     lang.t(zh, en).to_owned()
 }
 
-/// Returns the column heading of an indicator: its name and unit.
+/// Returns the column heading of the disaster indicator `code`: its localized name and unit.
 pub(super) fn head(lang: Lang, code: &str) -> String {
     match lang {
         Lang::Zh => format!("{}（{}）", indicator(lang, code), unit(lang, code)),
@@ -67,20 +69,23 @@ pub(super) fn head(lang: Lang, code: &str) -> String {
     }
 }
 
-/// Returns the division name for a report key or a division code.
+/// Returns the name of an administrative division, given its code or a disaster report key that contains the code. An unknown
+/// code is returned as it is.
 pub(super) fn place_of(code: &str) -> String {
     let digits = code.split('-').find(|part| part.len() == 12).unwrap_or(code);
     division::find(digits).map_or_else(|| digits.to_owned(), |one| one.name.to_owned())
 }
 
-/// Returns a division's name, prefixed by its county if the page's division `of` is above county level.
+/// Returns the name of the administrative division in `code`, a division code or disaster report key. A division below county
+/// level is prefixed by its county if the page's division `of` is above county level.
 pub(super) fn place_in(of: &str, code: &str) -> String {
     let digits = code.split('-').find(|part| part.len() == 12).unwrap_or(code);
     let county = division::find(digits.get(..6).unwrap_or_default()).filter(|_| level(of) < 3 && level(digits) > 3);
     county.map_or_else(String::new, |county| county.name.to_owned()) + &place_of(code)
 }
 
-/// Returns the name of the authority that reports for a division and puts its official seal on the report.
+/// Returns the Chinese name of the office that submits and stamps disaster reports for the administrative division `of`, such
+/// as its civil affairs bureau or township government.
 pub(super) fn bureau(of: &str) -> String {
     let name = place_of(&pad_division_code(stem(of)));
     let office = match level(of) {
@@ -92,7 +97,8 @@ pub(super) fn bureau(of: &str) -> String {
     name + office
 }
 
-/// Formats the cut-off time of figures. By the convention of disaster reporting, midnight is 24:00 of the previous day.
+/// Formats the time up to which disaster figures were counted, given in Unix milliseconds, to the minute. By the convention of
+/// disaster reporting, midnight is 24:00 of the previous day.
 pub(super) fn format_cutoff(at: i64) -> String {
     let text = format_timestamp(at);
     match text.get(11..16) {
@@ -101,7 +107,8 @@ pub(super) fn format_cutoff(at: i64) -> String {
     }
 }
 
-/// Like [`format_cutoff`], but for an RFC 3339 string.
+/// Formats the RFC 3339 cut-off time of disaster figures like [`format_cutoff`], with midnight as 24:00 of the previous day.
+/// Text that cannot be parsed is returned unchanged.
 pub(super) fn time_of(text: &str) -> String {
     OffsetDateTime::parse(text, &Rfc3339).map_or_else(|_| text.to_owned(), |at| format_cutoff(at.unix_timestamp() * 1000))
 }

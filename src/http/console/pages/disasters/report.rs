@@ -28,7 +28,8 @@ use disaster::{
 use errors::Fault;
 use model::china::codes::CodeLists;
 
-/// Handles `GET /console/disasters/{event}/{report}`: shows one report.
+/// Handles `GET /console/disasters/{event}/{report}`: shows one disaster report with its figures, plausibility warnings and
+/// review history, and the forms to approve or return it.
 pub(in super::super::super) async fn one(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -98,7 +99,8 @@ async fn report_page(console: &Console, viewer: &Viewer, event: &str, key: &str)
     Ok(page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), steps.iter().map(row).collect(), none))
 }
 
-/// Adds the table that compares each figure with the previous report, and highlights doubtful ones.
+/// Adds the table that compares each figure of a disaster report with the same division's previous report, and highlights the
+/// figures that have plausibility warnings.
 fn figures(lang: Lang, page: Page, scope: &DisasterScope, report: &Report, warnings: &[Fault]) -> Page {
     let before = scope.reports.iter().filter(|other| {
         (&other.event_no, &other.division) == (&report.event_no, &report.division)
@@ -150,7 +152,8 @@ fn form(lang: Lang, scope: &DisasterScope, inputs: Vec<Input>, approves: bool) -
     Part::Form(Form { caption: label.to_owned(), action, method: "post", inputs, buttons })
 }
 
-/// Localizes a plausibility warning, replacing indicator codes by their names on the township's form.
+/// Localizes a plausibility warning about a disaster report, replacing indicator codes such as `A02` by the names used on the
+/// township's reporting form.
 fn localize_warning(lang: Lang, message: &str) -> String {
     const PHRASES: [(&str, &str); 11] = [
         (" and is now missing", "，本次未填报"),

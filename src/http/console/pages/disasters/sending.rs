@@ -28,7 +28,8 @@ use disaster::{
 use errors::Fault;
 use model::clock;
 
-/// Handles `POST /console/disasters/{event}/ministry`: confirms and submits the ready reports.
+/// Handles `POST /console/disasters/{event}/ministry`: after a confirmation page, marks the disaster reports that are ready at
+/// the viewer's office as reported to the Ministry of Civil Affairs.
 pub(in super::super::super) async fn send(
     State(console): State<Arc<Console>>,
     Path(event): Path<String>,
@@ -41,7 +42,9 @@ pub(in super::super::super) async fn send(
     }
 }
 
-/// Returns the confirmation page, or submits the reports once confirmed. Fails if they differ from the ones that were shown.
+/// Returns the confirmation page for reporting the ready disaster reports to the ministry. Once confirmed, marks them as
+/// reported and returns `None`, or a page of failures. Cancelling also returns `None`. Fails if the reports have changed since
+/// they were shown.
 async fn confirm_or_submit(console: &Console, form: &form::SubmittedForm, event: &str) -> Result<Option<Page>, Fault> {
     let (viewer, fields) = (&form.viewer, &form.fields);
     viewer.need(Permission::Decide)?;

@@ -24,8 +24,8 @@ use disaster::{
 };
 use errors::Fault;
 
-/// Handles `GET /console/disasters/{event}/sheet?division=…&until=…`: shows the printable report, or exports it as a workbook
-/// with `book=1`.
+/// Handles `GET /console/disasters/{event}/sheet?division=…&until=…`: shows a division's printable report of disaster losses up
+/// to the day `until`, or exports it as an XLSX workbook with `book=1`.
 pub(in super::super::super) async fn sheet(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -63,7 +63,8 @@ async fn compose(console: &Console, viewer: &Viewer, event: &str, fields: &Field
     Ok(page.with(Part::Signs(signs.split('|').map(str::to_owned).collect())))
 }
 
-/// Adds the screen-only controls: the cut-off day selector and the workbook link.
+/// Adds the controls that are not printed: the cut-off day selector and the workbook export link. `ends` holds the end of each
+/// selectable day and `end` the selected cut-off, in Unix milliseconds.
 fn choose(lang: Lang, page: Page, scope: &DisasterScope, ends: &[i64], end: i64) -> Page {
     let url = format!("/console/disasters/{}/sheet", scope.event);
     let day = |one: &i64| (names::day(*one), names::day(*one), (*one).min(scope.at) == end);
@@ -95,8 +96,8 @@ fn head(lang: Lang, page: Page, scope: &DisasterScope, summary: &View, end: i64)
     )
 }
 
-/// Returns the start and end of the period that the figures cover. Rejected and returned reports are ignored, because their
-/// times may be the reason they do not count.
+/// Returns the disaster's start and the newest cut-off time of its figures, in Unix milliseconds, from the reports with a
+/// cut-off up to `end`. Rejected and returned reports are ignored, because their times may be the reason they do not count.
 pub(super) fn period(reports: &[Report], summary: &View, end: i64) -> (i64, i64) {
     let refused = summary.places.refused.iter().map(|refused| &refused.report);
     let left_out: BTreeSet<&String> = refused.chain(&summary.places.returned).collect();
@@ -106,7 +107,7 @@ pub(super) fn period(reports: &[Report], summary: &View, end: i64) -> (i64, i64)
     (began.unwrap_or_default(), counting().map(|report| report.as_of).max().unwrap_or(end))
 }
 
-/// Adds the table of all reported indicators, always including the main ones.
+/// Adds the table of a disaster's totals for every reported indicator. The main indicators are listed even if unreported.
 fn figures(lang: Lang, page: Page, summary: &View) -> Page {
     let codes: BTreeSet<&str> = summary.totals.keys().map(String::as_str).chain(MAIN_INDICATORS).collect();
     let row = |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), figure_cell(&summary.totals, code)];

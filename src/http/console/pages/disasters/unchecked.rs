@@ -17,7 +17,8 @@ pub(crate) struct Unchecked {
     pub reports: i64,
 }
 
-/// Lists the disasters with reports awaiting review by `office`, a 12-digit division code.
+/// Lists the disasters with reports of the last `DAYS` days that await review by `office`, a 12-digit division code, each with
+/// the number of such reports. The list is empty for an office below county level.
 pub(crate) async fn unchecked(store: &Store, lang: Lang, office: &str) -> Result<Vec<Unchecked>, Error> {
     let status = match level(office) {
         1 => "PREF_CHECKED",

@@ -30,12 +30,12 @@ use errors::Fault;
 use ledger::line;
 use model::event::without_groups;
 
-/// Returns the dispute service with the acting officer set, for the audit log.
+/// Returns the dispute service with the user who submitted `form` set as the acting officer, whom the audit log will name.
 fn dispute_store_for(console: &Console, form: &SubmittedForm) -> DisputeStore {
     DisputeStore { officer: Some(form.viewer.name.clone()), ..dispute_store(console) }
 }
 
-/// Handles `POST /console/disputes/{id}`: upholds or rejects a dispute.
+/// Handles `POST /console/disputes/{id}`: upholds a dispute (the disputed value is wrong) or rejects it (the value is correct).
 pub(in super::super::super) async fn reply(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
@@ -70,7 +70,8 @@ pub(in super::super::super) async fn reply(
     }
 }
 
-/// Builds the form that opens a dispute about a delivered record.
+/// Builds the form that opens a dispute about a field of the record delivered as event `event`. Returns `None` if `dataset` has
+/// no schema.
 pub(in super::super) fn form(console: &Console, lang: Lang, event: &str, dataset: &str) -> Option<Part> {
     let schema = console.hub.registry.latest(&dataset.into())?;
     let fields = schema.fields.iter().filter(|field| field.leaf && !field.pointer.contains('*') && !field.name_zh.is_empty());
@@ -84,7 +85,8 @@ pub(in super::super) fn form(console: &Console, lang: Lang, event: &str, dataset
     Some(Form::post(lang.t("申请更正", "Request a correction"), "/console/disputes".to_owned(), inputs, lang.t("提交", "Send")))
 }
 
-/// Handles `POST /console/disputes`: opens a dispute and redirects to it.
+/// Handles `POST /console/disputes`: opens an officer's dispute (correction request) about a field of a record, and redirects
+/// to its page.
 pub(in super::super::super) async fn begin(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     match open_dispute(&console, &form).await {
         Ok(page) => Redirect::to(&page).into_response(),
@@ -92,7 +94,8 @@ pub(in super::super::super) async fn begin(State(console): State<Arc<Console>>, 
     }
 }
 
-/// Opens the dispute and returns the URL of its page.
+/// Opens a dispute, in the department's name, about the record and field named in `form`, and returns the URL of its page. If
+/// the field is already disputed, returns the existing dispute's URL with `?known=1`.
 async fn open_dispute(console: &Console, form: &SubmittedForm) -> Result<String, Fault> {
     form.viewer.need(Permission::Decide)?;
     let event = form.fields.get("event");

@@ -18,7 +18,8 @@ use disputes::list::{self, Dispute};
 use errors::Fault;
 use model::schema::DatasetSchema;
 
-/// Adds the claim to the page. With a `reason`, the access is first written to the audit log and the claim is shown unmasked.
+/// Adds a dispute's problem description, proposed value and rejection reason to the page, masked. With a `reason`, first writes
+/// the access to the audit log and shows them unmasked.
 pub(super) async fn add_claim(
     console: &Console,
     viewer: &Viewer,
@@ -42,8 +43,8 @@ pub(super) async fn add_claim(
     Ok(page.with_some((reason.is_none() && viewer.may(Permission::Unmask)).then_some(form)))
 }
 
-/// Builds the claim's rows. The proposed value is masked like the disputed field. Free text belongs to no field and is fully
-/// masked.
+/// Builds the labelled rows of a dispute's problem description, proposed value and rejection reason. Unless `plain` is set, the
+/// proposed value is masked like the disputed field at `pointer`, and the free texts are fully masked.
 fn rows(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, claim: &Value, plain: bool) -> Vec<(String, Cell)> {
     let all = [
         (lang.t("问题", "Problem"), &claim["problem"], None),

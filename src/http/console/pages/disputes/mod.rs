@@ -38,15 +38,16 @@ fn dispute_store(console: &Console) -> DisputeStore {
     console.hub.disputes()
 }
 
-/// Lists the disputes about records in the viewer's division, earliest deadline first. The state `open` selects all that are
-/// not closed.
+/// Lists up to `MAX_DISPUTES` disputes (correction requests) about records in the viewer's division, earliest deadline first.
+/// The state `open` selects all that are not closed, and an empty state selects all.
 pub(super) async fn list_visible(console: &Console, viewer: &Viewer, state: &str) -> Result<Vec<Dispute>, db::Error> {
     let state = Some(state.to_owned()).filter(|state| !state.is_empty());
     list::list(&console.hub.store, &Filter { state, division: viewer.division.clone(), limit: MAX_DISPUTES, ..Filter::default() })
         .await
 }
 
-/// Handles `GET /console/disputes`: lists the open disputes, or all of them.
+/// Handles `GET /console/disputes`: lists the open disputes (correction requests) about records in the viewer's division. Any
+/// `state` parameter also includes the closed disputes.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let lang = viewer.lang;
@@ -104,7 +105,8 @@ async fn find(console: &Console, viewer: &Viewer, id: &str) -> Result<Dispute, F
     if viewer.sees(divisions.get(event).map_or("", String::as_str)) { Ok(found) } else { Err(not_found()) }
 }
 
-/// Handles `GET /console/disputes/{id}`: shows a dispute with its claim masked.
+/// Handles `GET /console/disputes/{id}`: shows a dispute about a record's field, with the problem description and the proposed
+/// value masked.
 pub(in super::super) async fn one(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -115,7 +117,8 @@ pub(in super::super) async fn one(
     show(&viewer, detail_page(&console, &viewer, &id, is_duplicate, None).await)
 }
 
-/// Handles `POST /console/disputes/{id}/unmask`: shows a dispute unmasked, given a reason.
+/// Handles `POST /console/disputes/{id}/unmask`: shows a dispute with its problem description and proposed value unmasked. The
+/// user must give a reason, which is written to the audit log.
 pub(in super::super) async fn unmask(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
@@ -192,8 +195,8 @@ fn outcome(lang: Lang, one: &Dispute) -> &'static str {
     }
 }
 
-/// Builds the answer form with a drop-down and a single button. With two buttons, Enter would press the first, and a reason
-/// meant to be encrypted would end up in the ledger.
+/// Builds the form with which an officer upholds or rejects a dispute, using a drop-down and a single button. With two buttons,
+/// Enter would press the first, and a reason meant to be encrypted would end up in the audit log.
 fn answer_form(lang: Lang, one: &Dispute) -> Part {
     // No stored copy shows whether the newer record has a different value. By upholding, the officer confirms that it does.
     let has_newer = one.newer_record == "unknown";

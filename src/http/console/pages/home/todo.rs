@@ -35,7 +35,8 @@ pub(super) struct ToDo {
     verb: &'static str,
 }
 
-/// Returns the work list's caption, which mentions the total if not all items are shown.
+/// Returns the caption of the home page's work list. `all` is the total number of pending items, which is mentioned if not all
+/// are shown.
 pub(super) fn todo_caption(lang: Lang, all: i64) -> String {
     match (lang, usize::try_from(all).is_ok_and(|all| all > SHOWN)) {
         (_, false) => lang.t("待办事项（按期限）", "Pending work by due date").to_owned(),
@@ -83,12 +84,14 @@ pub(super) async fn soonest(console: &Console, lang: Lang, tasks: &[AlertTask]) 
     Ok(tasks.iter().map(todo).collect())
 }
 
-/// Returns the due date of an identity review task opened at `opened_at`.
+/// Returns the ISO date by which an identity review task must be decided: `REVIEW_DAYS` workdays after `opened_at`, in Unix
+/// milliseconds.
 fn review_due_date(opened_at: i64) -> String {
     clock::iso_date(workday::add_workdays(deadlines::day(opened_at), REVIEW_DAYS))
 }
 
-/// Counts the open identity review tasks due on or before the date `by`. They are grouped by their opening day in China time.
+/// Counts the open identity review tasks in `division` (a code prefix) whose deadline is on or before the ISO date `by`.
+/// Deadlines are computed per opening day in China time.
 pub(super) async fn reviews_due(store: &Store, division: &str, by: &str) -> Result<i64, Error> {
     let days = identity::repository::reviews::open_reviews_by_day(store, division).await?;
     Ok(days.iter().filter(|day| review_due_date(day.first_opened_at).as_str() <= by).map(|day| day.count).sum())

@@ -30,7 +30,8 @@ use model::{
     clock,
 };
 
-/// Handles `GET /console/partners/{slug}`: shows one partner.
+/// Handles `GET /console/partners/{slug}`: shows a partner's delivery status, rate limits, keys, certificates and data sharing
+/// agreements.
 pub(crate) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Path(slug): Path<String>) -> Response {
     let page = match console.hub.agreements.partner(&slug) {
         Some(partner) => detail_page(&console, &viewer, partner).await,
@@ -120,7 +121,8 @@ fn key_table(lang: Lang, page: Page, found: &[Key]) -> Page {
     page.table_or(lang.t("密钥", "Keys"), &heads.split('|').collect::<Vec<_>>(), found.iter().rev().map(row).collect(), none)
 }
 
-/// Adds the findings about the partner's CA file, and the doctor's latest findings that mention the partner.
+/// Adds the table of certificate findings for the CA file of the partner's webhook, and the findings of the latest diagnostic
+/// run that mention the partner.
 async fn certificate_table(console: &Console, lang: Lang, page: Page, partner: &Partner) -> Page {
     let file = match &partner.transport {
         Transport::Webhook(webhook) => webhook.ca_file.clone(),

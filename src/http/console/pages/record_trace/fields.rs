@@ -16,7 +16,8 @@ use super::super::{
 };
 use model::schema::DatasetSchema;
 
-/// Adds the table that compares the source's values with the values that each receiver got or would get.
+/// Adds the table that compares, field by field, a record's source values with the values that each partner got or would get.
+/// `plain` unmasks the values. `sent` says that the record was delivered, and selects the text shown if no payload is stored.
 pub(super) fn compare(
     console: &Console,
     lang: Lang,

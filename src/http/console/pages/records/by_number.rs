@@ -28,7 +28,8 @@ impl NumberMatch {
     }
 }
 
-/// Returns all items with this number that the viewer may see.
+/// Returns links to the household verifications, alerts, disputes, disasters and disaster reports that `number` identifies and
+/// the viewer may see.
 pub(super) async fn find(store: &Store, viewer: &Viewer, number: &str) -> Result<Vec<NumberMatch>, Error> {
     let (lang, mut found) = (viewer.lang, Vec::new());
     let request = number.rsplit_once("-R").map_or(number, |(request, _)| request);

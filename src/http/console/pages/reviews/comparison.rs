@@ -8,7 +8,8 @@ use super::super::super::{
 };
 use identity::index::review::FieldComparison;
 
-/// Builds the two comparison cards, with differing values marked.
+/// Builds the two side-by-side cards of an identity review task, with differing values marked. They show a registered person
+/// and a new record if `is_about_one`, and otherwise two persons.
 pub(super) fn cards(lang: Lang, is_about_one: bool, compared: &[FieldComparison]) -> [ComparisonCard; 2] {
     let side = |title: &str, of: fn(&FieldComparison) -> &Vec<String>| {
         let row = |one: &FieldComparison| {
@@ -36,7 +37,8 @@ pub(super) fn comparison_label(lang: Lang, one: &FieldComparison) -> String {
     if one.level.is_empty() { lang.t("未比较", "not compared").to_owned() } else { compared(lang, &one.level) }
 }
 
-/// Shows the values of the pending record that now gives the other person's ID number.
+/// Builds the section of an identity review page that lists the `attributes` of the second person's record that now gives the
+/// first person's resident ID number.
 pub(super) fn renumbered(lang: Lang, attributes: &BTreeMap<&str, String>) -> Part {
     let caption =
         lang.t("人员乙的一条记录改用了人员甲的证件号", "A record of the second person now has the first person's ID number");
@@ -44,7 +46,7 @@ pub(super) fn renumbered(lang: Lang, attributes: &BTreeMap<&str, String>) -> Par
     Part::Pairs { caption: caption.to_owned(), rows }
 }
 
-/// Returns the display text for a similarity level.
+/// Returns the display text for the identity matcher's result of comparing one field, such as `one-digit` or `homophone`.
 fn compared(lang: Lang, level: &str) -> String {
     let zh = match level {
         "equal" => "一致",

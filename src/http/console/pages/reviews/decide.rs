@@ -28,7 +28,8 @@ enum DecisionOutcome {
     Done(String),
 }
 
-/// Handles `POST /console/reviews/{id}`: confirms or applies a decision.
+/// Handles `POST /console/reviews/{id}`: applies an officer's decision on an identity review task. A decision with serious
+/// effects, such as merging two persons, first gets a confirmation page.
 pub(in super::super::super) async fn answer(
     State(console): State<Arc<Console>>,
     Path(id): Path<String>,
@@ -43,8 +44,8 @@ pub(in super::super::super) async fn answer(
     }
 }
 
-/// Builds the confirmation page for a decision such as a merge. Confirmation is needed because receivers are notified within
-/// seconds, and Enter in the reason field presses the form's first button.
+/// Builds the confirmation page for `answer`, an identity review decision such as merging two persons. Confirmation is needed
+/// because partners are notified within seconds, and Enter in the reason field presses the form's first button.
 fn confirm(lang: Lang, sides: &ReviewSides, answer: Answer, reason: &str, obsolete: Option<ObsoleteReason>) -> Page {
     let (value, caption, button) = match answer {
         Answer::Correct if sides.item.is_claim() => (

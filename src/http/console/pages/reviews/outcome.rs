@@ -10,8 +10,8 @@ use super::super::{
 };
 use db::{Error, Store};
 
-/// Returns a cell with the manual decision on the review task `id`, linked to the resulting merge. Returns `None` if the
-/// ledger has no such decision.
+/// Returns a cell with the label of `decision` on the identity review task `id`, linked to the resulting merge if any. Searches
+/// the audit log entries of `event`, the event that raised the task, and returns `None` if none has that decision.
 pub(super) async fn outcome_cell(store: &Store, lang: Lang, [id, event, decision]: [&str; 3]) -> Result<Option<Cell>, Error> {
     let decisions = ledger::repository::chains::decision_bodies(store, event).await?;
     let mut bodies = decisions.iter().filter_map(|body| serde_json::from_str::<Value>(body).ok());

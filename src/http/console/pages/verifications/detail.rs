@@ -29,19 +29,21 @@ use model::{
 use verification::repository::requests::{RequestOverview, request_overview};
 use verification::{outstanding, providers::ProviderConfig, report};
 
-/// Loads a verification request if the viewer may see its division.
+/// Loads the overview of the household asset verification with the request number `request`. Fails with not-found if it does
+/// not exist or is outside the viewer's division.
 async fn load_visible(console: &Console, viewer: &Viewer, request: &str) -> Result<RequestOverview, Fault> {
     let found = request_overview(&console.hub.store, request).await.map_err(|error| error.fault())?;
     found.filter(|overview| viewer.sees(&overview.division)).ok_or_else(not_found)
 }
 
-/// Handles `GET /console/checks/{request}`: shows one verification.
+/// Handles `GET /console/checks/{request}`: shows a household asset verification, with the answer status of each bank or other
+/// data provider.
 pub(crate) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Path(request): Path<String>) -> Response {
     show(&viewer, detail_page(&console, &viewer, &request).await)
 }
 
-/// Adds a note if the report is partial because of foreign currency assets, even though all providers may have answered. An
-/// unreadable report does not fail the page.
+/// Adds a note to `page` if the newest report of the household verification `request` is partial because of foreign currency
+/// assets, even though all providers may have answered. An unreadable report does not fail the page.
 async fn with_foreign_currency_note(page: Page, console: &Console, lang: Lang, request: &str) -> Page {
     let books = console.hub.books();
     match report::newest(&books, request).await {
@@ -57,8 +59,8 @@ async fn with_foreign_currency_note(page: Page, console: &Console, lang: Lang, r
     }
 }
 
-/// Returns the reason for the request's latest rejection, which only the ledger records. An unreadable ledger does not fail
-/// the page.
+/// Returns a sentence saying why the household verification `request` was last rejected, which only the audit log stores.
+/// Returns `None` if there is no such entry or the log is unreadable, so that the page still loads.
 async fn refusal(store: &Store, lang: Lang, request: &str) -> Option<String> {
     let lines = line::of(store, [request.to_owned()]).await.ok()?;
     let body = lines.iter().rfind(|one| one.is(Kind::Refused))?.body_json();
@@ -70,8 +72,8 @@ async fn refusal(store: &Store, lang: Lang, request: &str) -> Option<String> {
     })
 }
 
-/// Like [`provider_statuses`], but also marks providers that cannot read their mailbox because they have no URL, no token and never had a
-/// key.
+/// Loads each data provider's query status for the verification `request`, by provider code, like [`provider_statuses`]. Also
+/// sets `lacks_access` for providers that cannot fetch their queries because they have no URL, no token and never had a key.
 async fn statuses_with_access(
     store: &Store,
     partners: &[Partner],
@@ -88,8 +90,8 @@ async fn statuses_with_access(
     Ok(all)
 }
 
-/// Returns whether the partner file defines no mailbox token. An unset variable does not count, because the process that
-/// serves mailboxes may have it.
+/// Returns whether a partner's configuration defines no bearer token for its mailbox. A token whose environment variable is
+/// unset here still counts as defined, because the process that serves mailboxes may have it.
 fn has_no_token(partner: &Partner) -> bool {
     match &partner.unreachable {
         Some(reason) => *reason == Unreachable::NoToken,
@@ -97,7 +99,8 @@ fn has_no_token(partner: &Partner) -> bool {
     }
 }
 
-/// Returns the reason why a provider has not answered, or an empty string.
+/// Returns the localized reason why a data provider has not answered a verification query: it has no access, or the query has
+/// an error. Returns an empty string if no reason is known.
 fn obstacle(lang: Lang, one: &ProviderStatus) -> String {
     if one.lacks_access {
         lang.t("未约定地址、访问凭证或密钥，对方收不到查询", "it has no URL, token or key, and cannot receive the query")
@@ -153,7 +156,8 @@ async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Resul
     Ok(page.with(Form::post(caption, format!("/console/checks/{request}"), vec![Input::reason(lang)], lang.t("催办", "Remind"))))
 }
 
-/// Handles `POST /console/checks/{request}`: resends all unanswered queries now, with the same query numbers.
+/// Handles `POST /console/checks/{request}`: schedules all unanswered queries of a household verification to be resent to their
+/// data providers now, with the same query numbers.
 pub(crate) async fn remind(State(console): State<Arc<Console>>, Path(request): Path<String>, form: SubmittedForm) -> Response {
     match send_reminders(&console, &form, &request).await {
         Ok(()) => Redirect::to(&format!("/console/checks/{request}")).into_response(),
