@@ -59,8 +59,8 @@ pub struct Merged {
 }
 
 impl StoreIndex {
-    /// Takes the decision lock until the transaction ends, and returns the current key and sequence number of the person with
-    /// `key`.
+    /// Takes the lock that serialises identity decisions until the transaction ends. Returns the current key of the person who
+    /// has or had `key`, and that person's sequence number (lower is older). Fails if the key is unknown.
     pub(super) async fn lock_person(&self, tx: &mut Tx, key: &PersonKey) -> Result<(PersonKey, i64), Fault> {
         repository::lock_and_increment(tx).await.map_err(|error| error.fault())?;
         let found = repository::active_person(Reader::Tx(tx), key).await.map_err(|error| error.fault())?;
@@ -121,14 +121,14 @@ impl StoreIndex {
         repository::cannot_link_reasons(tx, one, other).await.map_err(|error| error.fault())
     }
 
-    /// Recomputes a person from their source records.
+    /// Recomputes a person's golden record and ID number ownership from their source records.
     pub(super) async fn rebuild_one(&self, tx: &mut Tx, key: &PersonKey) -> Result<(), Fault> {
         self.rebuild(tx, &[key]).await
     }
 }
 
-/// Pins the records of two persons after a manual decision, so that the index never moves them automatically. Routers notice
-/// the new revision.
+/// Pins the source records of two persons after a manual decision, so that they are never moved to another person
+/// automatically. Also updates both persons' revision, so that routers reload them.
 async fn pin(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {
     repository::pin_records_of_pair(tx, one, other).await.map_err(|error| error.fault())?;
     repository::touch_persons(tx, one, other).await.map_err(|error| error.fault())

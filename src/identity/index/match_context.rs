@@ -26,7 +26,8 @@ pub(super) const NUMBER: &str = "number";
 /// Encryption purpose of statements.
 pub(super) const STATEMENT_PURPOSE: &str = "said";
 
-/// Decrypts and deserialises a stored statement.
+/// Decrypts and deserialises a stored statement: the name, ID number and other attributes that a source record gives for a
+/// person.
 pub(super) fn unseal(keys: &IdentityKeys, sealed: &str) -> Result<RawAttributes, db::Error> {
     let plain = keys.open(STATEMENT_PURPOSE, sealed)?;
     // Do not include the parser's message, which could quote personal data.
@@ -58,12 +59,12 @@ pub(super) struct IndexEntry {
 }
 
 impl Statement {
-    /// Returns whether the statement gives the ID number with this hash.
+    /// Returns whether these record attributes contain the resident ID number with this hash.
     pub(super) fn gives(&self, hash: &str) -> bool {
         self.number.as_ref().is_some_and(|number| number.hash == hash)
     }
 
-    /// Returns the record to compare when the statement's ID number belongs to someone else.
+    /// Returns the normalised attributes without the ID number, for matching when that number belongs to someone else.
     pub(super) fn without_number(&self, rules: &Rules) -> Record {
         self.record.without_number(rules.of_kind(Kind::Number))
     }
@@ -100,40 +101,44 @@ impl MatchContext {
         engine
     }
 
-    /// Returns the parsed statement of a query.
+    /// Returns the person attributes of a match query, parsed for comparison, from the cache if possible.
     pub(super) fn statement_of(&self, query: &NormalisedQuery) -> Arc<Statement> {
         self.statement(&query.statement_id, &query.attributes)
     }
 
-    /// Returns the statement that results from applying a query's attributes to a record's earlier ones.
+    /// Overlays a match query's person attributes on `previous`, the attributes that the same source record had before, and
+    /// returns the result parsed for comparison.
     pub(super) fn followed_by(&self, previous: &RawAttributes, query: &NormalisedQuery) -> Arc<Statement> {
         let attributes = previous.updated_with(&query.attributes);
         self.statement(&attributes.id(&self.keys), &Arc::new(attributes))
     }
 
-    /// Returns the parsed statement with this ID, from the cache if possible.
+    /// Returns `attributes` parsed for comparison. The result is cached under `id`, the keyed hash of the attributes.
     pub(super) fn statement(&self, id: &str, attributes: &Arc<RawAttributes>) -> Arc<Statement> {
         self.cache.get_with_by_ref(id, || Arc::new(self.make(id, Arc::clone(attributes))))
     }
 
-    /// Decrypts and parses a stored statement. It bypasses the statement cache, because it is cached with its person if at
-    /// all.
+    /// Decrypts a source record's stored person attributes and parses them for comparison. It bypasses the statement cache,
+    /// because the result is cached with its person if at all.
     pub(super) fn open(&self, id: &str, sealed: &str) -> Result<Statement, db::Error> {
         Ok(self.make(id, Arc::new(self.unseal(sealed)?)))
     }
 
-    /// Decrypts a stored statement and computes only its index data. Startup does this for every statement.
+    /// Decrypts a source record's stored person attributes and computes only what the in-memory index keeps, such as blocking
+    /// keys. Startup does this for every stored set of attributes.
     pub(super) fn open_index_entry(&self, sealed: &str) -> Result<IndexEntry, db::Error> {
         Ok(self.index_entry_of(&self.record_of(&self.unseal(sealed)?)))
     }
 
-    /// Decrypts a stored statement without parsing its values, which is enough to detect an update.
+    /// Decrypts a source record's stored person attributes without parsing them for comparison, which is enough to detect an
+    /// update.
     pub(super) fn unseal(&self, sealed: &str) -> Result<RawAttributes, db::Error> {
         unseal(&self.keys, sealed)
     }
 
-    /// Builds a statement for an ID number that a person holds but no record gives any more, or gives only in a weaker form.
-    /// An upgraded 15-digit number keeps its class, because its check digit was computed.
+    /// Builds a statement (parsed attributes) with only an ID number, for a number that a person holds but no source record
+    /// contains any more, or only in a weaker form. `is_old` keeps an upgraded 15-digit number in its class, because its check
+    /// digit was computed.
     pub(super) fn held_number_statement(&self, hash: &str, sealed: &str, is_old: bool) -> Result<Arc<Statement>, db::Error> {
         let id = format!("number:{is_old}:{hash}");
         let number = Some(self.keys.open(NUMBER, sealed)?);
@@ -197,20 +202,22 @@ impl MatchContext {
         }
     }
 
-    /// Returns a keyed hash for storing a term. A plain hash of a name or phone number could be reversed.
+    /// Turns `key`, the plain hash of a value such as a name, into a keyed hash that is safe to store. A plain hash of a name
+    /// or phone number could be reversed.
     fn stored_term_hash(&self, purpose: &str, key: u64) -> i64 {
         let hash = self.keys.hash(purpose.as_bytes(), &[&key.to_string()]);
         hash.first_chunk().map_or(0, |bytes| i64::from_be_bytes(*bytes))
     }
 
-    /// Derives the key of a new person from the record in which they first appear. The key reveals nothing without the
-    /// secret, and a batch retried after a crash derives the same key.
+    /// Derives a new person's public identifier (a UUID) from `parts`, which identify the source record in which they first
+    /// appear. It reveals nothing without the secret, and a batch retried after a crash derives the same UUID.
     pub(super) fn person_key(&self, parts: &[&str]) -> PersonKey {
         PersonKey::new(uuid(self.keys.hash(b"person", parts)))
     }
 }
 
-/// Converts a statement ID to the engine's non-zero record ID, which marks the record as movable.
+/// Hashes the ID of a set of record attributes into a non-zero record ID for the linking engine. Non-zero tells the engine that
+/// it may move the record to another person.
 pub(super) fn movable(id: &str) -> u64 {
     hash(id) | 1
 }

@@ -76,7 +76,7 @@ impl MemoryIndex {
         }
     }
 
-    /// Follows merges to the surviving person.
+    /// Returns the index position of the person into whom `person` was finally merged, or `person` itself if never merged.
     pub(super) fn root(&self, mut person: u32) -> u32 {
         while let Some(next) = self.redirects.get(&person) {
             person = *next;
@@ -84,23 +84,26 @@ impl MemoryIndex {
         person
     }
 
-    /// Returns the candidates who share the most blocking keys with `keys`, best first.
+    /// Returns the indexed persons who share blocking keys (hashes that find likely matches) with `keys`. Those with more and
+    /// rarer shared keys come first. `ranking` is a reusable buffer for the result.
     pub(super) fn rank_candidates<'r>(&self, keys: &[u64], ranking: &'r mut Ranking) -> &'r [RankedCandidate] {
         self.blocks.rank(keys, |person| self.root(person), ranking);
         &ranking.ranked
     }
 
-    /// Returns the holder of the ID number with this hash.
+    /// Returns the index position of the person who holds the resident ID number with this hash, or `None` if nobody does.
     pub(super) fn holder(&self, hash: &str) -> Option<u32> {
         self.holders.get(&short_hash(hash)).map(|person| self.root(*person))
     }
 
-    /// Returns the persons who give or gave the numbers ending in 000 with these terms.
+    /// Returns the index positions of the persons whose source records contain or once contained one of `numbers`, which are
+    /// hashes of valid ID numbers ending in 000.
     pub(super) fn persons_with_numbers(&self, numbers: impl Iterator<Item = u64>) -> BTreeSet<u32> {
         numbers.filter_map(|number| self.zero_numbers.get(&number)).flatten().map(|person| self.root(*person)).collect()
     }
 
-    /// Returns whether at least [`PLACEHOLDER_PERSONS`] persons give this number that ends in 000.
+    /// Returns whether at least [`PLACEHOLDER_PERSONS`] persons have used the same ID number ending in 000, which suggests a
+    /// placeholder. `number` is its hash.
     pub(super) fn is_crowded(&self, number: u64) -> bool {
         let mut persons = BTreeSet::new();
         self.zero_numbers
@@ -110,7 +113,8 @@ impl MemoryIndex {
             .any(|person| persons.insert(self.root(*person)) && persons.len() == PLACEHOLDER_PERSONS)
     }
 
-    /// Returns all pairs of a number that ends in 000 and a person who gives it.
+    /// Returns every pair of (hash of an ID number ending in 000, index position of a person whose source records have used
+    /// it).
     pub(super) fn all_number_persons(&self) -> Vec<(u64, u32)> {
         let mut all = Vec::new();
         for (number, persons) in &self.zero_numbers {
@@ -119,12 +123,14 @@ impl MemoryIndex {
         all
     }
 
-    /// Returns whether a person is known to hold a strong resident ID number and to have a name that does not sound like `sound`.
+    /// Returns whether the person at this index position holds a valid 18-digit resident ID number and has a name that does not
+    /// sound like `sound`. Such a person is ruled out as a match without being loaded.
     pub(super) fn is_stranger(&self, person: u32, sound: PhoneticDigest) -> bool {
         self.summaries.get(person as usize).is_some_and(|summary| summary.is_numbered && summary.sound.differs(sound))
     }
 
-    /// Returns whether a person holds a strong resident ID number and all their statements give a number.
+    /// Returns whether the person at this index position holds a valid 18-digit resident ID number and all their source records
+    /// contain an ID number, so that none can move to another person.
     pub(super) fn is_settled(&self, person: u32) -> bool {
         self.summaries.get(person as usize).is_some_and(|summary| summary.is_numbered && !summary.has_movable)
     }
@@ -137,7 +143,7 @@ impl MemoryIndex {
         &mut self.summaries[index]
     }
 
-    /// Returns a person's state if it is cached.
+    /// Returns the cached state of the person at this index position, or `None` if it must be loaded from the database.
     pub(super) fn cached_person(&self, person: u32) -> Option<Arc<PersonState>> {
         self.states.get(&person)
     }
@@ -164,7 +170,8 @@ impl MemoryIndex {
         }
     }
 
-    /// Indexes a person under the blocking keys of the statements.
+    /// Adds the person at this index position under the blocking keys of `statements` (the attributes of their source records),
+    /// so that similar records find the person as a candidate.
     pub(super) fn index_statements<'s>(&mut self, person: u32, statements: impl Iterator<Item = &'s Statement>) {
         statements.for_each(|statement| self.put(&statement.index_entry, person));
     }
@@ -188,14 +195,16 @@ impl MemoryIndex {
         self.holders.remove(&short_hash(hash));
     }
 
-    /// Records that person `old` was merged into `new`.
+    /// Makes lookups of the person at index position `old` return `new`, into whom they were merged, and evicts `old` from the
+    /// cache.
     pub(super) fn redirect(&mut self, old: u32, new: u32) {
         self.redirects.insert(old, new);
         self.states.invalidate(&old);
         self.last = self.last.max(i64::from(old));
     }
 
-    /// Applies a committed batch to the index. `revision` is the decision counter after the commit.
+    /// Updates the in-memory index with the links, merges and ID number changes of a committed batch of match decisions.
+    /// `revision` is the database's count of identity decisions after the commit.
     pub(super) fn apply_batch(&mut self, batch: &Batch<'_>, rules: &Rules, revision: i64) {
         let at = |person: PersonNo| seq_index(batch.person(person).seq);
         for (person, number, _) in &batch.numbers {
@@ -257,7 +266,8 @@ fn short_hash(hash: &str) -> [u8; 12] {
     half.to_le_bytes().first_chunk().copied().unwrap_or_default()
 }
 
-/// Converts a person's sequence number to `u32`. There are fewer than four billion persons.
+/// Converts a person's sequence number in the database to their position in the in-memory person index. It fits, because there
+/// are fewer than four billion persons.
 pub(super) fn seq_index(seq: i64) -> u32 {
     u32::try_from(seq).unwrap_or(u32::MAX)
 }

@@ -3,7 +3,8 @@
 pub use crate::linkage::value::class::Class;
 use crate::linkage::value::{Kind, Name, Number, PartialDate, Value, age, implies_borrowed_number};
 
-/// Normalises and classifies an ID number exactly as the linking engine does.
+/// Returns an ID number in normalised form, with its strength as evidence, exactly as the linking engine reads it. The record's
+/// birth date and name may show that the number is someone else's.
 ///
 /// A resident ID number becomes 18 characters with a capital X. Other document numbers lose their punctuation, except for the
 /// hyphen in a Korean number.
@@ -26,8 +27,8 @@ pub fn classify(text: &str, stated_birth: Option<&str>, name: Option<&str>) -> (
     }
 }
 
-/// Returns whether `birth` is the date in the `earlier` ID number while the `later` number has another. Software often copies
-/// the birth date from the number.
+/// Returns whether `birth` equals the birth date encoded in the `earlier` resident ID number, while the `later` number encodes
+/// a different date. Source software often copies the birth date from the number.
 pub(super) fn outdates_birth([earlier, later]: [&str; 2], birth: &str) -> bool {
     let born = |text: &str| {
         Number::read(text).filter(|number| number.class.is_evidence() && !number.is_dummy())?.birth.map(PartialDate::of)
@@ -35,8 +36,8 @@ pub(super) fn outdates_birth([earlier, later]: [&str; 2], birth: &str) -> bool {
     born(earlier).zip(born(later)).is_some_and(|(earlier, later)| earlier != later && PartialDate::read(birth) == Some(earlier))
 }
 
-/// Returns whether `name` only describes a person, so that the ID number next to it is taken as someone else's, such as the
-/// mother's or the reporter's.
+/// Returns whether the ID number `text` is probably someone else's, such as the mother's or the reporter's, because the
+/// record's `name` only describes a person instead of naming them.
 pub fn is_borrowed_number(text: &str, stated_birth: Option<&str>, name: &str) -> bool {
     let Some(mut number) = Number::read(text).filter(|number| !number.is_dummy()) else { return false };
     if let Some(Value::Name(mut name)) = Value::read(Kind::Name, name) {
@@ -53,8 +54,8 @@ pub fn is_dummy(text: &str) -> bool {
     Number::read(text).is_some_and(|number| number.is_dummy())
 }
 
-/// Returns the normalised number if it is valid and ends in 000. [`classify`] treats such a number as truncated by a
-/// spreadsheet.
+/// Parses a resident ID number that ends in 000 and still has a valid check digit. Returns `None` for any other text.
+/// [`classify`] treats such a number as truncated by a spreadsheet.
 pub fn with_genuine_zeros(text: &str) -> Option<Number> {
     match Value::read(Kind::Number, text)? {
         Value::Number(number) if !number.is_labelled_anothers(text, None) => number.with_genuine_zeros(),

@@ -34,7 +34,7 @@ pub struct SourceRecord {
 }
 
 impl SourceRecord {
-    /// Creates an entry for attributes that are not yet linked as a record.
+    /// Creates a source record that is not yet linked to a person, so it has no link evidence, link time or history.
     pub(super) fn unlinked(id: String, system: String, reference: String, attributes: RawAttributes) -> Self {
         Self {
             id,
@@ -66,7 +66,8 @@ pub struct Person {
 }
 
 impl StoreIndex {
-    /// Loads a person by a current or retired key.
+    /// Loads a person with their golden record, ID numbers and source records. `key` may be a key that a merge retired. Returns
+    /// `None` if no person ever had it.
     ///
     /// # Errors
     /// The database failed.
@@ -125,7 +126,8 @@ impl StoreIndex {
     }
 }
 
-/// Returns a statement's values by field for display. They are masked unless `plain` is set.
+/// Returns a source record's name, ID number and other person attributes by field name, for display. The values are masked
+/// unless `plain` is set.
 pub fn display_values(attributes: &RawAttributes, plain: bool) -> BTreeMap<&'static str, String> {
     let show = |field: &str, text: &str| if plain { text.to_owned() } else { mask_field(field, text) };
     RawAttributes::FIELDS.into_iter().filter_map(|field| Some((field, show(field, attributes.get(field)?)))).collect()

@@ -26,21 +26,23 @@ pub(super) struct PersonState {
 }
 
 impl PersonState {
-    /// Creates the empty state of a person who exists in the database.
+    /// Creates an empty state for a person who is already stored, with public identifier `key` and database sequence number
+    /// `seq`.
     pub(super) fn existing(key: PersonKey, seq: i64) -> Self {
         let (numbers, statements, retained, movable) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
         Self { key, seq, is_new: false, numbers, awarded: Vec::new(), statements, retained, profile: Arc::default(), movable }
     }
 
-    /// Creates the state of a new person.
+    /// Creates an empty state for a person who is not stored in the database yet.
     pub(super) fn new(key: PersonKey) -> Self {
         Self { is_new: true, ..Self::existing(key, 0) }
     }
 
-    /// Sorts and deduplicates the statements, and derives the profile from them.
+    /// Sorts and deduplicates the attributes from the person's source records, and combines them into the profile used for
+    /// matching.
     ///
-    /// The result does not depend on arrival order, because a router that has the person in memory and one that reloads it
-    /// must agree.
+    /// The result does not depend on arrival order, because a router that has the person in memory and one that reloads it must
+    /// agree.
     pub(super) fn rebuild_profile(&mut self, rules: &Rules) {
         self.statements.sort_by(|one, other| one.sort_key().cmp(&other.sort_key()));
         self.statements.dedup_by(|later, first| {
@@ -74,7 +76,8 @@ impl PersonState {
         self.profile = Arc::new(profile);
     }
 
-    /// Removes one record of `system` from a statement. The statement's ID number stays with the person.
+    /// Counts one fewer source record of `system` for the statement (set of attributes) `id`, and drops the statement when none
+    /// is left. Its ID number stays with the person, unless `doubted` says that it is someone else's.
     pub(super) fn remove_statement(&mut self, id: &str, system: &str, doubted: bool) {
         let is_target =
             |sourced: &SourcedStatement| sourced.statement.id == id && *sourced.system == *system && sourced.doubted == doubted;
@@ -87,20 +90,23 @@ impl PersonState {
         }
     }
 
-    /// Returns the engine's view of the person as of the last [`PersonState::rebuild_profile`]. Identical statements count as one record.
+    /// Converts the person to the linking engine's type, as of the last [`PersonState::rebuild_profile`]. Source records with
+    /// identical attributes count as one record.
     pub(super) fn to_engine_person(&self) -> Person {
         let statements = self.statements.chunk_by(|one, other| one.statement.id == other.statement.id).count();
         let records = u32::try_from(statements).unwrap_or(u32::MAX);
         Person { profile: Arc::clone(&self.profile), records, movable: self.movable.clone() }
     }
 
-    /// Returns whether an undoubted record of the person gives this ID number with at least the same strength.
+    /// Returns whether a source record of the person contains the ID number `held` in a form that is at least as reliable.
+    /// Records whose number is marked as someone else's do not count.
     fn states(&self, held: &Number) -> bool {
         let is_same = |number: &Number| number.hash == held.hash && (number.class == held.class || held.class == Class::Old);
         self.statements.iter().any(|sourced| !sourced.doubted && sourced.statement.number.as_ref().is_some_and(is_same))
     }
 
-    /// Returns whether the person has this as a strong resident ID number, from a record or among the retained numbers.
+    /// Returns whether the person has the ID number with this hash as a valid 18-digit resident ID number, either in a source
+    /// record or retained after the records dropped it.
     pub(super) fn gives_strong(&self, hash: &str) -> bool {
         let statements =
             self.statements.iter().filter(|sourced| !sourced.doubted).map(|sourced| &sourced.statement).chain(&self.retained);
@@ -109,23 +115,25 @@ impl PersonState {
             .any(|number| number.class == Class::Strong && number.hash == hash)
     }
 
-    /// Returns the person's statements that give this ID number, doubted or not.
+    /// Returns the attributes of the person's source records that contain the ID number with this hash, even if the number is
+    /// marked as someone else's.
     pub(super) fn giving(&self, hash: &str) -> impl Iterator<Item = &SourcedStatement> {
         self.statements.iter().filter(move |sourced| sourced.statement.gives(hash))
     }
 
-    /// Returns whether no record of the person gives any other ID number.
+    /// Returns whether the person's source records contain no ID number other than the number with this hash.
     pub(super) fn gives_only(&self, hash: &str) -> bool {
         self.statements.iter().all(|sourced| sourced.statement.number.is_none() || sourced.statement.gives(hash))
     }
 
-    /// Returns the most complete statement that gives this ID number.
+    /// Among the person's source records that contain the ID number with this hash, returns the attributes with the most filled
+    /// fields. `None` if no record contains it.
     pub(super) fn best_statement_with(&self, hash: &str) -> Option<&Arc<Statement>> {
         self.giving(hash).map(|sourced| &sourced.statement).max_by_key(|statement| (statement.record.filled(), &statement.id))
     }
 
-    /// Returns the number of source systems that give the ID number. Systems are counted because a mistake appears in all
-    /// records of one.
+    /// Counts the source systems that report the ID number with this hash for the person. Systems are counted because one
+    /// mistake appears in all records of a system.
     ///
     /// The result is at least one. A correction from another number to this one adds one.
     pub(super) fn sources(&self, hash: &str) -> usize {
@@ -133,12 +141,13 @@ impl PersonState {
         systems.len().max(1) + usize::from(self.retained.iter().any(|retained| !retained.gives(hash)))
     }
 
-    /// Returns whether a reviewer assigned the ID number and the person has no other. No record can then take it away.
+    /// Returns whether a reviewer assigned the ID number with this hash to the person, who holds no other. Automatic matching
+    /// then cannot take it away.
     pub(super) fn is_manually_assigned(&self, hash: &str) -> bool {
         self.numbers.len() == 1 && self.awarded.iter().any(|number| number == hash)
     }
 
-    /// Returns a copy of the person in which the ID number is treated as someone else's.
+    /// Returns a copy of the person in which the ID number with this hash is treated as someone else's.
     pub(super) fn without(&self, hash: &str, rules: &Rules) -> Self {
         let mut state = self.clone();
         state.numbers.retain(|number| number != hash);
@@ -149,12 +158,14 @@ impl PersonState {
         state
     }
 
-    /// Returns whether an undoubted record of the person has exactly this name.
+    /// Returns whether a source record of the person has exactly the name whose hash is `term`. Records whose ID number is
+    /// marked as someone else's do not count.
     pub(super) fn has_name(&self, term: u64) -> bool {
         self.statements.iter().any(|sourced| !sourced.doubted && sourced.statement.name.is_some_and(|(name, _)| name == term))
     }
 
-    /// Returns the candidate values of the person's records for the golden record.
+    /// Returns the attributes of the person's source records, each with its source system and time, from which the golden
+    /// record's values are chosen.
     pub(super) fn candidate_values<'s>(&'s self) -> Vec<CandidateValues<'s>> {
         let candidate = |sourced: &'s SourcedStatement| {
             let Statement { attributes, record, .. } = &*sourced.statement;

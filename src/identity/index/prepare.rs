@@ -32,8 +32,9 @@ impl StoreIndex {
         Ok(())
     }
 
-    /// Applies other processes' decisions to the in-memory index, without taking the decision lock. Otherwise a standby
-    /// router would have days of changes to read at its first decision.
+    /// Applies other processes' identity decisions (links, merges and splits) to the in-memory person index, without taking the
+    /// decision lock. Otherwise a standby router would have days of changes to read at its first decision. Does nothing while
+    /// the index is in use.
     ///
     /// # Errors
     /// The database failed.
@@ -51,7 +52,8 @@ impl StoreIndex {
         Ok(())
     }
 
-    /// Locks the in-memory index, building it first if necessary.
+    /// Locks the in-memory person index, first building it from the database if necessary. During a build, `progress` receives
+    /// the number of source records done and the total.
     pub(super) async fn lock_memory_index(
         &self,
         progress: &(dyn Fn(u64, u64) + Send + Sync),
@@ -64,7 +66,7 @@ impl StoreIndex {
         Ok(index)
     }
 
-    /// Returns whether [`Self::prepare`] has started and not yet succeeded.
+    /// Returns whether the initial load of the in-memory person index has started and not yet succeeded.
     pub fn is_preparing(&self) -> bool {
         self.is_preparing.load(Ordering::Relaxed)
     }
@@ -82,7 +84,8 @@ impl StoreIndex {
     }
 }
 
-/// Reads the whole index without a lock. Concurrent changes are picked up later by their decision counter.
+/// Builds the in-memory person index from the database without a lock. Concurrent changes are applied later, because the index
+/// remembers its starting revision. `progress` receives the number of source records done and the total.
 async fn build(store: &Store, context: &MatchContext, progress: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<MemoryIndex, Error> {
     let mut index = MemoryIndex::new(&context.rules);
     let all = repository::count_records(store).await?.unsigned_abs();
@@ -117,7 +120,7 @@ async fn build(store: &Store, context: &MatchContext, progress: &(dyn Fn(u64, u6
     Ok(index)
 }
 
-/// Builds a minimal in-memory index with only the holders of the queries' ID numbers.
+/// Builds a minimal in-memory person index that contains only the holders of the resident ID numbers in `queries`.
 pub(super) async fn of_holders(tx: &mut Tx, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<MemoryIndex, Error> {
     let mut index = MemoryIndex::new(&context.rules);
     let numbers = queries.iter().filter_map(|query| Some(&query.evidence()?.hash)).collect();
@@ -127,10 +130,11 @@ pub(super) async fn of_holders(tx: &mut Tx, context: &MatchContext, queries: &[&
     Ok(index)
 }
 
-/// Clears the in-memory index if it is ahead of the database, as after a failover to a lagging standby. Returns whether it
-/// did.
+/// Clears the in-memory person index if it is ahead of the database's `revision`, as after a failover to a lagging standby.
+/// Returns whether it did.
 ///
-/// Otherwise it would return keys that do not exist, and map ID numbers to sequence numbers that other persons get next.
+/// Otherwise the index would return persons who do not exist, and map ID numbers to index positions that other persons get
+/// next.
 pub(super) fn forget_if_ahead(context: &MatchContext, index: &mut MemoryIndex, revision: i64) -> bool {
     let is_ahead = index.revision.is_some_and(|applied| applied > revision);
     if is_ahead {
@@ -140,8 +144,8 @@ pub(super) fn forget_if_ahead(context: &MatchContext, index: &mut MemoryIndex, r
     is_ahead
 }
 
-/// Applies other processes' decisions up to the counter `revision`. A person changed again since then is picked up by that later
-/// decision.
+/// Updates the in-memory person index with the changes that other processes stored, up to `revision` (the database's count of
+/// identity decisions). A person who changed again after that is updated by a later call.
 pub(super) async fn catch_up(tx: &mut Tx, context: &MatchContext, index: &mut MemoryIndex, revision: i64) -> Result<(), Error> {
     let Some(mut applied) = index.revision.filter(|applied| *applied != revision) else { return Ok(()) };
     while applied < revision {

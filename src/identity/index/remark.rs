@@ -23,7 +23,7 @@ pub(super) const NUMBER_EMPTIED: &str = "number-emptied";
 /// All warnings that can be stored with a link.
 pub(super) const ALL: [&str; 5] = [OTHER_NAME, TWO_NUMBERS, OTHER_REFERENCE_NAME, UNCERTAIN, AMBIGUOUS];
 
-/// Returns the warning for a review reason of the engine.
+/// Returns the name of the identity warning, such as `ambiguous`, for the linking engine's reason to request a review.
 pub(super) fn of(reason: Reason) -> &'static str {
     match reason {
         Reason::Uncertain => UNCERTAIN,
@@ -33,7 +33,7 @@ pub(super) fn of(reason: Reason) -> &'static str {
     }
 }
 
-/// Converts a warning to the data quality entry that is attached to the event.
+/// Converts the name of an identity warning to the data quality entry that is attached to the event.
 pub(super) fn quality(rule: &str) -> Quality {
     let field = if matches!(rule, UNCERTAIN | AMBIGUOUS) { "name" } else { "number" };
     Quality { rule: rule.to_owned(), level: QualityLevel::Warn, field: field.to_owned() }

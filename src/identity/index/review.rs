@@ -108,23 +108,26 @@ impl ReviewTask {
         }
     }
 
-    /// Returns whether a known record raised the task by changing its ID number. Such a task has no score.
+    /// Returns whether this review task was opened because an already linked source record changed its ID number. Such a task
+    /// has no match score.
     pub fn is_renumbering(&self) -> bool {
         self.reason == TWO_NUMBERS && self.fields.as_array().is_none_or(Vec::is_empty)
     }
 
-    /// Returns whether a known record raised the task by dropping its ID number.
+    /// Returns whether this review task was opened because an already linked source record dropped its ID number.
     pub fn is_number_cleared(&self) -> bool {
         self.reason == NUMBER_EMPTIED
     }
 
-    /// Returns whether the task is about one person giving an ID number that the other holds.
+    /// Returns whether this review task is about a person whose source record contains an ID number that a person with a
+    /// different name holds.
     pub fn is_claim(&self) -> bool {
         self.reason == OTHER_NAME && !self.is_about_one()
     }
 
-    /// Returns the answer that may replace the given one on a closed task. Both mean that the persons differ, but the
-    /// number's true owner may emerge later.
+    /// Returns the answer to which a closed task about a disputed ID number may be changed: `Correct` after a rejection,
+    /// `Reject` after a correction, otherwise `None`. Either answer says that the persons differ, but the number's true owner
+    /// may emerge later.
     pub fn other_answer(&self) -> Option<Answer> {
         match self.decision.as_str() {
             "rejected" if self.is_claim() => Some(Answer::Correct),
@@ -140,7 +143,8 @@ impl ReviewTask {
 }
 
 impl StoreIndex {
-    /// Lists review tasks. Postponed tasks come last. The rest are ordered by what is at stake, then by score.
+    /// Lists up to `limit` identity review tasks, optionally filtered by state and reason. Postponed tasks come last. The rest
+    /// are ordered by the number of benefits, payments and cases affected, then by match score.
     ///
     /// # Errors
     /// The database failed.
@@ -149,7 +153,8 @@ impl StoreIndex {
         self.ranked_by_stake(&ReviewFilter { state, reason, ..by_score("", limit) }).await
     }
 
-    /// Lists the open review tasks of a division, given as a code prefix, in the order of [`Self::reviews`].
+    /// Lists up to `limit` open review tasks of an administrative division, given as a code prefix. Tasks that affect more
+    /// benefits, payments and cases come first, and postponed tasks last.
     ///
     /// # Errors
     /// The database failed.
@@ -157,7 +162,8 @@ impl StoreIndex {
         self.ranked_by_stake(&by_score(division, limit)).await
     }
 
-    /// Lists the oldest open review tasks of a division, in the order of [`Self::reviews`].
+    /// Selects the `limit` oldest open review tasks of an administrative division, given as a code prefix, and returns them in
+    /// the order of [`Self::reviews`].
     ///
     /// # Errors
     /// The database failed.

@@ -15,10 +15,11 @@ use crate::linkage::PersonNo;
 use crate::repository::{self, Reader};
 use db::{Error, Tx};
 
-/// Closes the open tasks that a batch has answered. Call it after the batch's merges are written.
+/// Closes the open review tasks whose two persons a batch of new records has shown to be different. Call it after the batch's
+/// merges are written.
 ///
-/// Returns the batch's own questions that are new and still open, and the persons of the closed tasks who shared an ID
-/// number.
+/// Returns the batch's own review tasks that are neither duplicates nor already answered, and the keys of the persons in closed
+/// tasks who shared an ID number.
 pub(super) async fn deduplicate<'b, 'a>(
     tx: &mut Tx,
     batch: &'b Batch<'a>,
@@ -68,7 +69,8 @@ fn pair(batch: &Batch<'_>, one: PersonNo, other: PersonNo) -> (PersonNo, PersonN
     (one.min(other), one.max(other))
 }
 
-/// Returns whether a task's persons are now clearly different. `other` is `None` if that person is not loaded.
+/// Returns whether the two persons of a review task opened for `reason` are now clearly different. `other` is `None` if the
+/// second person is not loaded in the batch.
 fn are_distinct(batch: &Batch<'_>, reason: &str, one: PersonNo, other: Option<PersonNo>) -> bool {
     match reason {
         OTHER_NAME => batch.has_own_number(one) || batch.claims_elsewhere(one, other),

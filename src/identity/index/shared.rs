@@ -13,8 +13,8 @@ use db::{Error, Store};
 /// about those who give it.
 const MAX_OPEN_REVIEWS: i64 = 40;
 
-/// Returns the undecided pairs that share an ID number and include one of `persons`. Pairs with a person whose number very
-/// many others give are excluded.
+/// Returns the pairs of person keys that include one of `persons`, share a resident ID number and have an open review task
+/// about it. Excludes pairs marked as different, and persons whose number very many others use.
 ///
 /// # Errors
 /// The database failed.
@@ -35,8 +35,8 @@ pub async fn pairs(store: &Store, persons: &[String]) -> Result<Vec<[String; 2]>
     Ok(open.iter().filter_map(pair).map(|two| two.map(str::to_owned)).collect())
 }
 
-/// Returns the two person keys of an open task if they give the same ID number. For a 15-digit number, that shows only in
-/// the scored fields.
+/// Returns the two person keys of an open review task if both persons' records contain the same ID number, otherwise `None`.
+/// For a 15-digit number, only the task's field scores show this.
 pub(super) fn pair(task: &repository::OpenTask) -> Option<[&str; 2]> {
     let is_equal = |field: &Value| field["field"] == "id_number" && field["level"] == "equal";
     let was_scored_equal =

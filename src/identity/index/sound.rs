@@ -21,7 +21,8 @@ impl PhoneticDigest {
         }
     }
 
-    /// Combines the digests of two names of one person.
+    /// Combines the phonetic digests of two names of one person. A missing name is ignored, and two different digests give
+    /// `ANY`, which matches every name.
     pub(super) fn and(self, other: Self) -> Self {
         match (self, other) {
             (Self::NAMELESS, one) | (one, Self::NAMELESS) => one,
@@ -30,7 +31,8 @@ impl PhoneticDigest {
         }
     }
 
-    /// Returns whether both digests are of one known name each, and differ.
+    /// Returns whether two names certainly sound different: each phonetic digest stands for exactly one fully known name, and
+    /// the digests are unequal.
     pub(super) fn differs(self, other: Self) -> bool {
         self != other && self.0.min(other.0) > Self::ANY.0
     }

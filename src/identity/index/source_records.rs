@@ -37,7 +37,8 @@ pub(super) struct StoredRecords {
 }
 
 impl StoredRecords {
-    /// Reads the stored records of the queries without taking a lock.
+    /// Reads the source records that the person match queries refer to, with their linked persons and attributes, without
+    /// taking a lock. Records that are not stored yet are omitted.
     pub(super) async fn read(store: &Store, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
         let references = references(queries);
         let mut stored = Self::look_up(Reader::Store(store), &references, context).await?;
@@ -47,7 +48,7 @@ impl StoredRecords {
         Ok(stored)
     }
 
-    /// Reads the stored records of the queries inside the decision transaction.
+    /// Reads the source records that the person match queries refer to, inside the transaction that decides the matches.
     pub(super) async fn read_again(tx: &mut Tx, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
         let references = references(queries);
         let mut stored = Self::look_up(Reader::Tx(tx), &references, context).await?;
@@ -57,27 +58,30 @@ impl StoredRecords {
         Ok(stored)
     }
 
-    /// Returns the sequence numbers of the persons that these records are linked to.
+    /// Maps the key of each person that these source records are linked to, to that person's position in the in-memory person
+    /// index.
     pub(super) async fn persons(&self, tx: &mut Tx) -> Result<FxHashMap<PersonKey, u32>, Error> {
         let keys: BTreeSet<&PersonKey> = self.by_reference.values().map(|stored| &stored.key).collect();
         let rows = if keys.is_empty() { Vec::new() } else { repository::person_seqs(tx, keys.into_iter().collect()).await? };
         Ok(rows.into_iter().map(|person| (person.key, seq_index(person.seq))).collect())
     }
 
-    /// Returns whether the query's record is stored with exactly the same name.
+    /// Returns whether the source record that `query` refers to is already stored with exactly the same person name.
     pub(super) fn has_name_of(&self, query: &NormalisedQuery) -> bool {
         let mut attributes = query.ids().into_iter().filter_map(|id| self.by_reference.get(id)?.attributes.as_ref());
         attributes.any(|attributes| attributes.name == query.attributes.name)
     }
 
-    /// Drops all records except those of the `open` queries, so that one new record does not load the persons of thousands.
+    /// Keeps only the source records of `open`, the match queries that still need a decision, so that one new record does not
+    /// load the persons of thousands.
     pub(super) fn retain_for_queries(&mut self, open: &[&NormalisedQuery]) {
         let ids: FxHashSet<&str> = open.iter().flat_map(|query| query.ids()).collect();
         self.by_reference.retain(|id, _| ids.contains(id.as_str()));
     }
 
-    /// Returns the reference-and-name IDs that must be looked up too. These belong to queries with a known reference whose
-    /// attributes differ from the stored ones or from another query of the batch.
+    /// Returns further record IDs to look up, derived from source reference plus person name, or `None` if there are none. They
+    /// are needed when a known reference arrives with attributes that differ from the stored ones or from another query in the
+    /// batch.
     fn other_names<'a>(&self, query: &[&'a NormalisedQuery]) -> Option<QueriesByRecord<'a>> {
         let (mut first, mut changing) = (FxHashMap::default(), FxHashSet::default());
         for query in query {
@@ -96,8 +100,8 @@ impl StoredRecords {
         (!names.is_empty()).then_some(names)
     }
 
-    /// Adds more records but keeps the earlier decision counter, so that all are read again if a decision was made in
-    /// between.
+    /// Adds the source records of a second lookup but keeps the database revision of the first, so that all are read again if
+    /// an identity decision was made in between.
     fn add(&mut self, more: Self) {
         self.by_reference.extend(more.by_reference);
     }
@@ -122,7 +126,8 @@ impl StoredRecords {
     }
 }
 
-/// Returns the stored statements of the given record IDs. Unknown records are omitted.
+/// Returns the stored person attributes of the source records `ids`, parsed for comparison and keyed by record ID. Unknown
+/// records are omitted.
 pub(super) async fn statements(
     store: &Store,
     context: &MatchContext,

@@ -55,13 +55,14 @@ impl RawAttributes {
         value.as_deref()
     }
 
-    /// Returns whether this has every value that `other` has. A payment names its payee with fewer attributes than the
-    /// register does.
+    /// Returns whether every attribute that is set in `other` has the same value in `self`. For example, a payment names its
+    /// payee with fewer attributes than the register does.
     pub(super) fn covers(&self, other: &Self) -> bool {
         Self::FIELDS.iter().all(|field| other.get(field).is_none_or(|text| self.get(field) == Some(text)))
     }
 
-    /// Returns these attributes updated with `other`. Where both have a value, the newer one wins.
+    /// Returns these person attributes overlaid with the newer ones in `other`. Values missing from `other` are kept, except a
+    /// birth date and sex that came from an ID number that `other` replaces.
     pub(super) fn updated_with(&self, other: &Self) -> Self {
         let is_outdated = self.is_outdated_by(other);
         let later = |mine: &Option<String>, theirs: &Option<String>| theirs.clone().or_else(|| mine.clone());
@@ -77,8 +78,8 @@ impl RawAttributes {
         }
     }
 
-    /// Returns whether the birth date and sex came from an ID number that `other` replaces. If they were kept, the new number
-    /// would not count as evidence and would be stored without a review.
+    /// Returns whether this birth date and sex were derived from an ID number that the newer attributes `other` replace. If
+    /// they were kept, the new number would not count as evidence and would be stored without a review.
     fn is_outdated_by(&self, other: &Self) -> bool {
         let (Some(earlier), Some(later), Some(birth)) =
             (self.number.as_deref(), other.number.as_deref(), self.birth_date.as_deref())
@@ -91,7 +92,7 @@ impl RawAttributes {
             && number::outdates_birth([earlier, later], birth)
     }
 
-    /// Returns the statement ID: a keyed hash of all attributes.
+    /// Returns a keyed hash of all attributes. It is the ID under which this set of attributes (a statement) is stored.
     pub(super) fn id(&self, keys: &IdentityKeys) -> String {
         let parts: Vec<String> =
             Self::FIELDS.iter().map(|field| self.get(field).map_or(String::new(), |text| format!("={text}"))).collect();
@@ -171,19 +172,20 @@ impl NormalisedQuery {
         }
     }
 
-    /// Returns the two IDs under which the record may be filed: by reference, and by reference and name.
+    /// Returns the two IDs under which the source record may be stored: the hash of its key in the source system, and the hash
+    /// of that key plus the person's name.
     pub fn ids(&self) -> [&str; 2] {
         [&self.reference_id, &self.named_id]
     }
 
-    /// Returns the ID number if it counts as evidence.
+    /// Returns the query's ID number, or `None` if it is missing or too unreliable to identify a person.
     pub fn evidence(&self) -> Option<&Number> {
         self.number.as_ref().filter(|number| number.class.is_evidence())
     }
 }
 
-/// Derives the record ID for a mention without a reference. Two persons in one event with equal attributes and no ID number
-/// get the same ID, because nothing distinguishes them.
+/// Derives a source record ID for a person who appears in an event without a key from the source system. Two persons in one
+/// event with equal attributes and no ID number get the same ID, because nothing distinguishes them.
 fn mention_id(query: &PersonQuery, number: Option<&Number>, attributes: &RawAttributes, keys: &IdentityKeys) -> String {
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
     let RawAttributes { name, birth_date, sex, phone, .. } = attributes;
@@ -192,8 +194,8 @@ fn mention_id(query: &PersonQuery, number: Option<&Number>, attributes: &RawAttr
     hexed(keys.hash(b"mention", &parts))
 }
 
-/// Returns whether a reference is a list position such as `household:F1#/members/2/person_key`. The router generates these
-/// for members without a reference.
+/// Returns whether a person's source reference is only a position in a list, such as `household:F1#/members/2/person_key`. The
+/// router generates these for household members who have no key of their own.
 fn is_list_position(reference: &str) -> bool {
     let is_index = |part: &str| part.parse::<usize>().is_ok();
     reference.rsplit_once("#/").is_some_and(|(_, pointer)| pointer.split('/').any(is_index))

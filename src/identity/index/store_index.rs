@@ -73,13 +73,14 @@ impl StoreIndex {
         if keys.is_rotating() { keys.begin_rotation(&self.store).await } else { keys.verify_against(&self.store).await }
     }
 
-    /// Returns the stored check value `name`, first storing `value` if there is none.
+    /// Returns the stored value named `name` that is used to verify the cryptographic keys. Stores `value` first if there is
+    /// none.
     async fn get_or_store_check(&self, name: &str, value: String) -> Result<String, Error> {
         repository::insert_key_check(&self.store, name, value).await?;
         Ok(repository::key_check(&self.store, name).await?.unwrap_or_default())
     }
 
-    /// Returns the current key for any person key that was ever issued.
+    /// Returns the key of the person into whom `key` was merged, or `key` itself if it was never merged or is unknown.
     ///
     /// # Errors
     /// The database failed.

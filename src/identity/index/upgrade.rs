@@ -21,9 +21,10 @@ use db::{Error, Store, Tx};
 /// Number of ID numbers that are processed in one transaction.
 const PAGE: usize = 500;
 
-/// Writes the log of what each merge of format 1 moved, so that it can be undone or split.
+/// Backfills the log of what each merge in a format 1 database moved, so that those merges can be undone or split.
 ///
-/// A person with a corrupt statement is skipped with a warning, because a failed step would keep the hub from starting.
+/// A person whose stored attributes are corrupt is skipped with a warning, because a failed upgrade step would keep the hub
+/// from starting.
 ///
 /// # Errors
 /// The database failed.
@@ -44,9 +45,11 @@ pub async fn log_old_merges(index: &StoreIndex) -> Result<(), Error> {
     Ok(())
 }
 
-/// Writes the missing claims to valid ID numbers that end in 000, and merges the persons that these numbers link.
+/// Upgrade step: makes persons findable by valid ID numbers that end in 000, and merges the persons whom such a number shows to
+/// be the same.
 ///
-/// Format 1 treated every such number as truncated, and has a separate person for each nameless record that gives one.
+/// Database format 1 treated every such number as truncated, and has a separate person for each nameless record that contains
+/// one.
 ///
 /// # Errors
 /// The database failed, or a statement about such a person cannot be decrypted.
@@ -66,8 +69,8 @@ pub async fn index_zero_numbers(index: &StoreIndex) -> Result<(), Error> {
     Ok(())
 }
 
-/// Builds an in-memory index of only the statements that give a number ending in 000. Any process may run the step, and only
-/// routers have the memory for the whole index.
+/// Builds an in-memory person index of only the source records whose ID number ends in 000. Any process may run this upgrade
+/// step, and only routers have the memory for the whole index.
 async fn index_of_zero_numbers(store: &Store, context: &MatchContext) -> Result<MemoryIndex, Error> {
     let mut memory = MemoryIndex::new(&context.rules);
     memory.revision = Some(repository::current_revision(store).await?);
@@ -95,7 +98,8 @@ async fn index_of_zero_numbers(store: &Store, context: &MatchContext) -> Result<
     Ok(memory)
 }
 
-/// Returns the terms of the numbers given by a person who has no claim row.
+/// Returns the hashes of the ID numbers ending in 000 that belong to a person who has no lookup row for such a number in the
+/// database yet.
 async fn unindexed_numbers(store: &Store, memory: &MemoryIndex) -> Result<Vec<u64>, Error> {
     let mut numbers: BTreeSet<u64> = BTreeSet::new();
     for page in memory.all_number_persons().chunks(load::PAGE) {
@@ -107,7 +111,8 @@ async fn unindexed_numbers(store: &Store, memory: &MemoryIndex) -> Result<Vec<u6
     Ok(Vec::from_iter(numbers))
 }
 
-/// Merges the persons that these numbers link, and writes a claim row for each remaining person. Idempotent.
+/// Merges the persons whom `numbers` (hashes of ID numbers ending in 000) show to be the same, and writes the lookup row for
+/// that number for each remaining person. Idempotent.
 async fn merge_and_index(tx: &mut Tx, context: &MatchContext, index: &MemoryIndex, numbers: &[u64]) -> Result<(), Error> {
     let persons = Vec::from_iter(index.persons_with_numbers(numbers.iter().copied()));
     let states = load::read(tx, context, &persons).await?;
@@ -136,7 +141,8 @@ async fn merge_and_index(tx: &mut Tx, context: &MatchContext, index: &MemoryInde
     repository::upsert_zero_number_claims(tx, &claims).await
 }
 
-/// Returns the pairs of retired and surviving person that these numbers link. `states` must be ordered oldest first.
+/// Returns the `[retired, surviving]` pairs of persons to merge because they share one of `numbers`, the hashes of ID numbers
+/// ending in 000. `states` must be ordered oldest first.
 async fn find_merges<'s>(
     tx: &mut Tx,
     context: &MatchContext,

@@ -14,7 +14,8 @@ use db::{Error, Rows, Tx};
 
 pub(super) use rows::{NewReviewTask, golden_rows, review_id};
 
-/// Writes a batch and increments the decision counter. Does not commit.
+/// Writes the persons, record links, merges and review tasks decided in a batch, and increments the database's count of
+/// identity decisions. Does not commit.
 pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, context: &MatchContext) -> Result<(), Error> {
     assign_sequence_numbers(batch);
     repository::lock_and_increment(tx).await?;
@@ -47,8 +48,8 @@ pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, context: &MatchCon
     repository::insert_reviews(tx, &reviews, now).await
 }
 
-/// Reassigns the events and facts of moved records, and reruns the supervision rules for the `parted` persons, who turned out
-/// to be different.
+/// Moves the events and supervision data of source records that the batch relinked to another person. Also marks `parted`, the
+/// keys of persons who turned out to be different, for re-evaluation by the supervision rules.
 async fn reassign_moved_records(tx: &mut Tx, batch: &Batch<'_>, context: &MatchContext, parted: &[String]) -> Result<(), Error> {
     let direction = |moved: &Move<'_>| [moved.from, moved.to].map(|person| batch.person(person).key.as_str());
     let directions: BTreeMap<_, _> =
@@ -63,7 +64,8 @@ async fn reassign_moved_records(tx: &mut Tx, batch: &Batch<'_>, context: &MatchC
     versions::facts::mark_due(tx, parted.iter().collect()).await
 }
 
-/// Writes merges, and closes the review tasks that they answer.
+/// Stores person merges: moves the source records and ID numbers to the surviving persons, redirects the retired keys, and
+/// closes the review tasks that the merges answer.
 pub(super) async fn retire(tx: &mut Tx, mut merges: Vec<repository::Retirement<'_>>) -> Result<(), Error> {
     repository::log_merges(tx, &merges).await?;
     repository::merge_numbers(tx, &merges).await?;
@@ -76,7 +78,8 @@ pub(super) async fn retire(tx: &mut Tx, mut merges: Vec<repository::Retirement<'
     repository::close_joined_reviews(tx, &merges).await
 }
 
-/// Assigns sequence numbers to the new persons that were not merged within the batch.
+/// Gives each new person who was not merged within the batch the next sequence number, which is also their position in the
+/// in-memory person index.
 fn assign_sequence_numbers(batch: &mut Batch<'_>) {
     for person in 0..batch.states.len() {
         let is_root = u32::try_from(person).is_ok_and(|person| batch.root(person) == person);

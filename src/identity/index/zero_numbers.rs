@@ -35,7 +35,8 @@ pub struct Claimant {
     is_truncated: bool,
 }
 
-/// Resolves those of `numbers` that are valid and end in 000. Does not query the database if there are none.
+/// Finds the person for each of `numbers` that is a valid resident ID number ending in 000, omitting ambiguous numbers. Does
+/// not query the database if there is no such number.
 ///
 /// A holder in `person_identifier` takes priority, because an old 15-digit number was not truncated.
 ///
@@ -71,7 +72,8 @@ fn sole_claimant(mut claimants: Vec<Claimant>) -> Option<Claimant> {
     (claimants.is_empty() && !last.is_truncated).then_some(last)
 }
 
-/// Returns the number in a person's encrypted profile, if it is valid and ends in 000. Other persons may claim it too.
+/// Returns the resident ID number in a person's encrypted golden record, if it is valid and ends in 000. Other persons may have
+/// the same number.
 pub fn of_profile(keys: &IdentityKeys, profile: &str) -> Option<String> {
     Some(of_golden(&golden::open(keys, profile).ok()?)?.text().to_owned())
 }
@@ -80,7 +82,8 @@ pub(super) fn of_golden(golden: &GoldenRecord) -> Option<Number> {
     with_genuine_zeros(&golden.0.get("id_number")?.value)
 }
 
-/// Returns the claims of the few of these persons whose records give such a number.
+/// Returns a lookup row for each person in `states` whose source records contain a valid ID number ending in 000. Few persons
+/// have one.
 pub(super) fn claims<'s>(
     states: impl Iterator<Item = &'s PersonState>,
     context: &MatchContext,
@@ -92,7 +95,8 @@ pub(super) fn claims<'s>(
     claims.into_iter().map(|(key, hash)| repository::ZeroNumberClaim { key, hash }).collect()
 }
 
-/// Returns the number hash to store for a person. Empty if the number cannot be that person's only one.
+/// Returns the hash of the ID number ending in 000 under which this person can be looked up. Empty if no such number can be the
+/// person's only one.
 pub(super) fn claim(state: &PersonState, context: &MatchContext) -> String {
     let mut profile = Profile::default();
     state.statements.iter().filter(|sourced| !sourced.doubted).for_each(|sourced| profile.absorb(&sourced.statement.record));

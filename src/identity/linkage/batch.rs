@@ -33,13 +33,13 @@ pub fn cluster(rules: &Rules, model: &Model, raws: &[RawRecord]) -> Result<Clust
     cluster_stated(rules, model, raws, stated(rules, raws))
 }
 
-/// Parses raw records as stated, without derived values, which is the form used for training. Parsing is expensive, so a
-/// caller that trains and links does it once.
+/// Parses raw records as written, without deriving missing values from other fields. Training uses this form. Parsing is
+/// expensive, so a caller that trains and links does it once.
 pub fn stated(rules: &Rules, raws: &[RawRecord]) -> Vec<Record> {
     raws.iter().map(|raw| Record::as_stated(rules, &raw.texts)).collect()
 }
 
-/// Like [`cluster`], for records that are already [parsed](stated).
+/// Clusters records into persons, like [`cluster`]. `stated` holds the already parsed form of `raws`, in the same order.
 ///
 /// # Errors
 /// The model is inconsistent with the rules.

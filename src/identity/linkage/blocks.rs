@@ -33,7 +33,7 @@ impl BlockingIndex {
         Self { max_per_key, ..Self::default() }
     }
 
-    /// The persons under a key.
+    /// Returns the indexes of the persons stored under a blocking key. Empty if the key is unknown.
     pub fn get(&self, key: u64) -> &[u32] {
         self.persons(self.entries.get(key))
     }
@@ -47,7 +47,7 @@ impl BlockingIndex {
         }
     }
 
-    /// Adds a person to a key, unless already present.
+    /// Adds a person under a blocking key, unless already present. A full key keeps only its oldest persons.
     pub fn put(&mut self, key: u64, person: u32) {
         let entry = self.entries.entry(key);
         match *entry {
@@ -131,13 +131,14 @@ impl BlockingIndex {
         size_of_val(self.pairs.as_slice()) + size_of_val(self.lists.as_slice()) + self.listed * 6 + self.entries.bytes()
     }
 
-    /// Iterates over the persons of each key that has at least two.
+    /// Iterates over the blocking keys that at least two persons share, yielding the persons of each.
     pub fn lists(&self) -> impl Iterator<Item = &[u32]> {
         self.entries.entries().map(|entry| self.persons(entry)).filter(|persons| persons.len() > 1)
     }
 }
 
-/// Returns the index of the last element. It fits in an entry, because no country needs a billion of them.
+/// Returns the index of the last element of a non-empty slice. It fits in the 30 bits of a table entry, because no country
+/// needs a billion elements.
 fn last<T>(all: &[T]) -> u32 {
     (all.len() - 1) as u32
 }

@@ -78,7 +78,8 @@ impl Engine {
             || self.may_be_either([best, other], [chosen, rival])
     }
 
-    /// Returns whether a record could belong to either of two twins or siblings, however low the second score is.
+    /// Returns whether the record that scored `scores` against the two `persons` could belong to either, because they are twins
+    /// or siblings. This holds however low the second score is.
     pub(super) fn may_be_either(&self, scores: [&Score; 2], persons: [PersonNo; 2]) -> bool {
         self.may_be_either_twin(scores, persons) || self.may_be_crossed_row(scores, persons)
     }

@@ -6,8 +6,8 @@ use super::value::{Kind, Number, PartialDate, Phone};
 use crate::linkage::value::class::Class;
 use model::china::text::is_ideograph;
 
-/// Moves a value that clearly belongs to another field into that field, if the value there fits in exchange. `kinds` has the
-/// field kind of each of `texts`.
+/// Swaps values that were typed into each other's columns, such as a name and an ID number. A value moves only if it clearly
+/// belongs to another field and the value there fits in exchange. `kinds` has the field kind of each of `texts`.
 pub(super) fn fix_swapped_columns(kinds: &[Kind], texts: &mut [Option<String>]) {
     for (index, &column_kind) in kinds.iter().enumerate() {
         let Some(kind) = texts[index].as_deref().and_then(|text| misplaced_kind(column_kind, text.trim())) else { continue };
@@ -19,7 +19,8 @@ pub(super) fn fix_swapped_columns(kinds: &[Kind], texts: &mut [Option<String>]) 
     }
 }
 
-/// Returns the kind that a string clearly has, if it differs from the kind of its column.
+/// Returns the field kind (ID number, phone or address) that `text` clearly has, if that differs from the kind of its column.
+/// Otherwise returns `None`.
 fn misplaced_kind(column: Kind, text: &str) -> Option<Kind> {
     let is_number = || text.len() == 18 && Number::read(text).is_some_and(|number| number.class == Class::Strong);
     let is_mobile =

@@ -28,10 +28,11 @@ fn add_distinct<T: PartialEq, const N: usize>(seen: &mut SmallVec<T, N>, new: Op
     seen.extend(new.filter(|new| seen.len() < SHARED_NUMBER_SURNAMES && !seen.contains(new)));
 }
 
-/// Removes shared ID numbers from the records [as stated](Record::as_stated).
+/// Removes from `records` the ID numbers that appear with many different surnames, such as an office's placeholder. The records
+/// must be parsed [as stated](Record::as_stated).
 ///
-/// A number stays with a name if only that name has its birth date. If many names have the birth date, it was filled in from
-/// the number and is removed too.
+/// A number stays with a name if only that name has the birth date encoded in it. If many names have that birth date, it was
+/// filled in from the number and is removed too.
 pub(super) fn forget_common_numbers(rules: &Rules, records: &mut [Record]) {
     let [Some(name), Some(number), Some(date)] = [Kind::Name, Kind::Number, Kind::Date].map(|kind| rules.of_kind(kind)) else {
         return;
@@ -65,8 +66,8 @@ pub(super) fn forget_common_numbers(rules: &Rules, records: &mut [Record]) {
 }
 
 impl Scorer {
-    /// Returns whether a value is a [common](Self::common) ID number that both sides give and neither holds, or the birth
-    /// date in that number.
+    /// Returns whether `value` is an ID number [used with many surnames](Self::common) that both compared records or persons
+    /// have and neither holds, or the birth date encoded in such a number.
     pub(super) fn is_common(&self, value: &Value, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let is_common_number = |candidate: &Value| match candidate {

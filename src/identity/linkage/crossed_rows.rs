@@ -6,8 +6,8 @@
 use super::{engine::Engine, people::PersonNo, record::Record, score::Score, value::Kind, veto::NEAR};
 
 impl Engine {
-    /// Returns whether a record matches `chosen` only thanks to its ID number, while it has the name and home of `rival`. The
-    /// scores are in the same order as the persons.
+    /// Returns whether a record may mix two rows of a household list: it matches `chosen` only thanks to its ID number, while
+    /// it has the name and home of `rival`. The record's scores are in the same order as the persons.
     pub(super) fn may_be_crossed_row(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
         if !self.is_excused_by_number(best) || !self.matches_name_and_home(other) {
             return false;
@@ -21,8 +21,9 @@ impl Engine {
         score.same_home && self.scorer.is_within(score, Kind::Name, 0)
     }
 
-    /// Returns whether either of two persons has such a rival in the household. The whole-file passes miss that rival,
-    /// because the ID number marks them as clearly different.
+    /// Returns whether two persons match only thanks to an ID number while one of them also fits a third person, as when two
+    /// rows of a household list were mixed. The whole-file passes miss that third person, because the ID number marks them as
+    /// clearly different.
     pub(super) fn has_crossed_row_rival(&mut self, [one, other]: [PersonNo; 2], score: &Score) -> bool {
         self.is_excused_by_number(score)
             && [(one, other), (other, one)].into_iter().any(|(person, chosen)| {

@@ -28,8 +28,9 @@ pub struct Dispute<'a> {
 }
 
 impl Engine {
-    /// Counts a claim and returns whether holder and claimant should be merged. That holds once the claimant has as many
-    /// records with the number as the holder has in total, and the holder's name may be a typo.
+    /// Counts one more record in which `claimant` uses the ID number (hash) that `holder` holds, and returns whether to merge
+    /// the two. That is so once the claimant has as many such records as the holder has in total, and the holder's name may be
+    /// a typo.
     pub(super) fn is_outvoted(&mut self, number: u64, holder: PersonNo, claimant: PersonNo) -> bool {
         let claims = self.claims.entry((number, claimant)).or_default();
         *claims += 1;
@@ -40,7 +41,8 @@ impl Engine {
             && self.scorer.number_trust(self.people.profile(holder), self.people.profile(claimant)) != NumberTrust::Clash
     }
 
-    /// Settles a dispute over a number, but only if its holder has a single record.
+    /// Transfers the ID number in the record `number` from `holder` to `claimant` if the evidence supports it. Does nothing if
+    /// the holder has more than one record, or if the caller settles such disputes itself.
     pub(super) fn settle_single_record(&mut self, number: &Record, holder: PersonNo, claimant: PersonNo) {
         if !self.settles_disputes || self.person(holder).records > 1 {
             return;
@@ -51,7 +53,7 @@ impl Engine {
         self.settle(Dispute { number, holder, claimant, bare, holder_record: Some(holder_record), sources: Ordering::Equal });
     }
 
-    /// Transfers the number to the claimant if the evidence supports it, and returns whether it did.
+    /// Transfers a disputed ID number from its holder to the claimant if the evidence supports it, and returns whether it did.
     ///
     /// The number must fit the claimant, who must have at least as many sources for it. In addition, one of these must hold:
     ///
@@ -94,15 +96,16 @@ impl Engine {
         !self.does_not_fit(&number.number_alone(&self.scorer.rules), self.people.profile(person))
     }
 
-    /// Returns whether a person has another ID number, or a birth date or sex that contradicts this number.
+    /// Returns whether the ID number in the record `number` cannot be this person's: they have another ID number, or a birth
+    /// date or sex that contradicts it.
     fn does_not_fit(&self, number: &Record, person: &Profile) -> bool {
         let score = self.scorer.score(number, person, true);
         let is_worse = |kind, worst| self.scorer.level(&score, kind).is_some_and(|level| level > worst);
         score.two_numbers || score.conflict || is_worse(Kind::Date, NEAR) || is_worse(Kind::Category, 0)
     }
 
-    /// Returns whether only the holder has the number's birth date, and has no other number. A child may be listed under its
-    /// mother's number in any number of systems that ask for no birth date.
+    /// Returns whether the birth date encoded in a disputed ID number fits its holder but not the claimant, and the holder has
+    /// no other number. A child may be listed under its mother's number in any number of systems that ask for no birth date.
     fn only_holder_fits_birth_date(&self, number: &Record, holder: &Profile, claimant: &Profile) -> bool {
         let [holder, claimant] = [holder, claimant].map(|person| self.scorer.score(number, person, true));
         !holder.two_numbers

@@ -92,7 +92,7 @@ impl Engine {
         }
     }
 
-    /// Follows merges from any person number to the surviving person.
+    /// Returns the person into whom `person` was finally merged, or `person` itself if never merged.
     pub fn root(&self, person: PersonNo) -> PersonNo {
         self.people.root(person)
     }
@@ -111,7 +111,8 @@ impl Engine {
         self.people.is_empty()
     }
 
-    /// Returns the score in bits that a link needs. It grows with the logarithm of the population.
+    /// Returns the minimum match score, in bits, for linking a record to a person automatically. It grows with the logarithm of
+    /// the population.
     pub fn threshold(&self) -> f32 {
         let decide = &self.scorer.rules.decide;
         #[allow(clippy::cast_precision_loss, reason = "a logarithm of a count")]
@@ -132,7 +133,7 @@ impl Engine {
         }
     }
 
-    /// Finds the record's candidates by blocking key and ranks them into `ranking`.
+    /// Finds the persons who share a blocking key with the record, and stores them in `self.ranking`, most promising first.
     pub(super) fn candidates(&mut self, record: &Record) {
         keys::keys(&self.scorer.rules.keys, record, &mut self.keys);
         self.blocks.rank(&self.keys, |person| self.people.root(person), &mut self.ranking);
@@ -140,7 +141,8 @@ impl Engine {
         self.people.prefetch(compared.map(|near| near.person));
     }
 
-    /// How often a person was left out because a key was full.
+    /// Returns how often a person was left out of the blocking index because a blocking key already had its maximum number of
+    /// persons.
     pub fn overflow(&self) -> u64 {
         self.blocks.overflow
     }

@@ -17,8 +17,8 @@ use super::{
 };
 
 impl Engine {
-    /// Returns a household's records that would not be linked to their person if they arrived together. Records with an
-    /// address come first, because the others would be linked back.
+    /// Finds a group of the person's records that share a home or phone and would not be linked to the other records if they
+    /// arrived together, so probably a namesake's. Records with an address come first, because the others would be linked back.
     pub(super) fn find_false_subcluster(&self, person: PersonNo) -> Option<Vec<Arc<Record>>> {
         // Limit the size: the comparison is quadratic, and a stored person may have thousands of records.
         let state = Some(self.person(person)).filter(|state| (2..=MAX_MOVABLE).contains(&state.movable.len()))?;
@@ -33,8 +33,8 @@ impl Engine {
         Some(subcluster)
     }
 
-    /// Returns `record` and the other records of its household, if they share a home or phone with `to` but not with the rest
-    /// of `from`. `record` comes first.
+    /// Returns `record` and the other records of `from` that share its home or phone, if as a group they match `to` better and
+    /// share a home or phone only with `to`. `record` comes first. `None` means that the group stays.
     pub(super) fn household_to_move(&self, record: &Record, from: &Person, to: &Person) -> Option<Vec<Arc<Record>>> {
         if !(2..=MAX_MOVABLE).contains(&from.movable.len()) {
             return None;
@@ -65,8 +65,8 @@ impl Engine {
             .is_some_and(|(_, score)| score.weak_evidence && self.verdict(&score) != Verdict::Link)
     }
 
-    /// Combines `records` into one profile and scores it against the rest of their person. Returns `None` if they cannot
-    /// leave together.
+    /// Combines `records` into one profile, and returns it with its match score against the other records of `person`. Returns
+    /// `None` if they cannot move as a group: there are fewer than two, one is pinned, or no record would remain.
     fn score_against_rest(&self, records: &[Arc<Record>], person: &Person) -> Option<(Profile, Score)> {
         if !(2..person.records as usize).contains(&records.len()) || records.iter().any(|record| self.pinned.contains(&record.id))
         {

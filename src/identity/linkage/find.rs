@@ -58,8 +58,8 @@ impl Engine {
         LinkResult { person: holder, method: MatchMethod::Number, score: None }
     }
 
-    /// Returns whether a similar name under the same ID number belongs to a third person instead of being a typo. `excluded` is
-    /// the holder and the claimant, who may be the same.
+    /// Returns whether a record that has a person's ID number and a similar name is about a third person, so that the name is
+    /// not a typo. `excluded` is the number's holder and the record's current person, who may be the same.
     fn names_third_person(&mut self, record: &Record, excluded: [PersonNo; 2]) -> bool {
         // A birth date derived from a relative's number, even by the source, hides the real person unless the relative is a
         // twin.
@@ -72,8 +72,8 @@ impl Engine {
             || self.holder_fits_another(excluded)
     }
 
-    /// Returns whether the holder has a single record whose stated values fit someone else. The wrong record may have arrived
-    /// first.
+    /// Returns whether an ID number's `holder` has a single record that, without the number, matches a person other than
+    /// `holder` and `claimant`. The wrong record may have arrived first.
     fn holder_fits_another(&mut self, [holder, claimant]: [PersonNo; 2]) -> bool {
         let state = self.person(holder);
         if state.records != 1 {
@@ -88,8 +88,8 @@ impl Engine {
         fits
     }
 
-    /// Returns whether a person outside `excluded` reaches `min_verdict` when the ID number is ignored. If so, the number is a
-    /// sibling's and the name is not a typo.
+    /// Returns whether the record, with its ID number ignored, matches a person outside `excluded` with at least `min_verdict`.
+    /// If so, the number is a sibling's and the name is not a typo.
     fn fits_another(&mut self, record: &Record, excluded: &[PersonNo], min_verdict: Verdict) -> bool {
         self.candidates(record);
         let limit = self.scorer.rules.decide.compare;

@@ -8,7 +8,8 @@ use super::{
 };
 
 impl Engine {
-    /// Merges a person with the candidates that now match, after a record added new data.
+    /// Merges `person` with each of the currently ranked candidates that matches now that a record has added new data. A
+    /// candidate with a different valid ID number may be sent to review instead.
     pub(super) fn merge_matching_candidates(&mut self, person: PersonNo) {
         let limit = self.scorer.rules.decide.compare;
         for index in 0..self.ranking.ranked.len().min(limit) {
@@ -41,7 +42,7 @@ impl Engine {
         }
     }
 
-    /// Merges two persons if the score is high enough, no veto applies, and neither has a rival match.
+    /// Merges two persons if their match score is high enough, no veto applies, and neither fits a third person about as well.
     pub(super) fn merge_if_sure(&mut self, one: PersonNo, other: PersonNo) {
         let (left, right) = (self.people.profile(one), self.people.profile(other));
         let score = self.scorer.score(left, right, true);
@@ -51,8 +52,9 @@ impl Engine {
         }
     }
 
-    /// Returns whether `person` fits another candidate as well as `chosen`, while the two are different persons. More records
-    /// of one twin do not show which twin a record belongs to.
+    /// Returns whether `person` fits another candidate about as well as `chosen`, and that candidate cannot be the same person
+    /// as `chosen`. `score` compares `person` with `chosen`. More records of one twin do not show which twin a record belongs
+    /// to.
     pub(super) fn has_rival(&self, person: PersonNo, chosen: PersonNo, score: &Score) -> bool {
         let near = self.ranking.ranked.iter().take(self.scorer.rules.decide.compare).map(|near| self.root(near.person));
         near.filter(|rival| ![person, chosen].contains(rival)).any(|rival| {

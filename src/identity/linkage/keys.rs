@@ -48,12 +48,13 @@ impl Key {
         Ok(Self { parts })
     }
 
-    /// Returns whether the key includes the given field.
+    /// Returns whether this blocking key uses the field with this index in the matching rules.
     pub fn uses(&self, field: usize) -> bool {
         self.parts.iter().any(|(used, _)| *used == field)
     }
 
-    /// Appends the record's hashes for this key to `out`. Appends nothing if a part is missing.
+    /// Appends the record's hashes for this blocking key to `out`, or nothing if a needed field is missing. `number` is the
+    /// key's index in the rules, which keeps the hashes of different keys apart.
     fn hashes(&self, number: usize, record: &Record, out: &mut Vec<u64>) {
         let start = out.len();
         out.push(hash(&number));
@@ -117,7 +118,7 @@ fn fits(part: Part, kind: Kind) -> bool {
     }
 }
 
-/// Writes the hashes of one part of a value to `out`, and returns their number.
+/// Writes the hashes of one part of a field value, such as each syllable of a name, to `out`. Returns how many it wrote.
 fn each(part: Part, value: &Value, out: &mut [u64; MAX_HASHES_PER_PART]) -> usize {
     let mut count = 0;
     let mut put = |hashed: u64| {

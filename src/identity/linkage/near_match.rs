@@ -31,11 +31,11 @@ pub(super) enum NearMatchClass {
 }
 
 impl Engine {
-    /// Classifies a near match between `one` and a known person. Also returns the score without the name, rounded to whole
-    /// bits, because a name's apparent rarity depends on how many records its bearer has.
+    /// Classifies how `one` falls short of matching the person `existing`. Also returns the match score without the name,
+    /// rounded to whole bits, because a name's apparent rarity depends on how many records its bearer has.
     ///
     /// Returns `None` if the two are linked anyway, or must never be: on the name alone, or against the sex, the ID number or
-    /// birth dates a generation apart. `persons` identifies the two and may name the same person twice.
+    /// birth dates a generation apart. `persons` holds their engine indexes and may name the same person twice.
     pub(super) fn classify_near_match(
         &self,
         one: &impl HasFields,
@@ -79,8 +79,8 @@ impl Engine {
         Some((class, (score.bits - score.by_field[name]).round()))
     }
 
-    /// Cheap filter for pairs that may be a near match. It excludes most housemates (different name and birth date) and most
-    /// namesakes (different birth date and home).
+    /// Cheaply checks whether the two persons behind `score` may be a near match. It excludes most housemates (different name
+    /// and birth date) and most namesakes (different birth date and home).
     pub(super) fn may_be_near_match(&self, score: &Score) -> bool {
         let is_within = |worst: Level| self.scorer.is_within(score, Kind::Date, worst);
         if score.other_veto { is_within(0) } else { is_within(NEAR) || self.shares_home_or_phone(score) }
@@ -90,17 +90,17 @@ impl Engine {
         self.scorer.is_within(score, Kind::Phone, 0) || self.scorer.is_within(score, Kind::Address, SAME_STREET)
     }
 
-    /// Returns whether each of two different birth dates has several records, and no home is shared. A typo appears in only
-    /// one record, and only single records were sampled.
+    /// Returns whether two persons have different birth dates, each backed by several records, and share no home or phone. A
+    /// typo appears in only one record, and the odds of near matches were estimated from single records.
     fn have_repeated_different_birth_dates(&self, score: &Score, one: &impl HasFields, existing: &impl HasFields) -> bool {
         let are_repeated =
             self.scorer.rules.of_kind(Kind::Date).is_some_and(|date| one.times(date).min(existing.times(date)) > 1);
         are_repeated && !self.scorer.agree_in_birthday(score) && !self.shares_home_or_phone(score)
     }
 
-    /// Returns whether the birth date or the home supports the match.
+    /// Returns whether the birth date or the home supports a match, and not just the name.
     ///
-    /// A merely similar date also needs a shared home, or a person with several `records`. A different date is outweighed
+    /// A merely similar date also needs a shared home, or a known person with several `records`. A different date is outweighed
     /// only by the same name with the same house or phone.
     fn has_more_than_a_name(&self, score: &Score, records: u32) -> bool {
         let is = |kind: Kind, worst: Level| self.scorer.is_within(score, kind, worst);

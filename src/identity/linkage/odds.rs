@@ -37,8 +37,9 @@ struct LabelledSamples {
 }
 
 impl Engine {
-    /// Merges persons without any ID number into their near match, where the file's odds justify it. `persons` has the person
-    /// of each record, and `near` has the scores of all similar pairs.
+    /// Merges each person who has no ID number into a nearly matching person, if the file's records with ID numbers show that
+    /// this kind of near match is almost always right. `persons` has the person of each record, and `near` the scores of all
+    /// similar pairs.
     pub(super) fn link_by_odds(&mut self, records: &[Record], persons: &[PersonNo], near: &PairScores) {
         let Some(number) = self.scorer.number else { return };
         let is_numberless = |(record, _): &(&Record, &PersonNo)| record.values[number].as_ref().is_none_or(is_no_number);
@@ -70,8 +71,8 @@ impl Engine {
         }
     }
 
-    /// Merges persons who matched the same person, unless their marks conflict. If 王丽(大) and 王丽(小) both match 王丽, it is
-    /// unknown which one she is.
+    /// Merges the pairs in `links`, which all matched the same person, unless distinguishing marks in their names conflict. If
+    /// 王丽(大) and 王丽(小) both match 王丽, it is unknown which one she is.
     fn merge_unless_marked(&mut self, links: &[(PersonNo, PersonNo)]) {
         let all: Vec<PersonNo> = links.iter().flat_map(|&(one, other)| [self.root(one), self.root(other)]).collect();
         let are_two = |one: PersonNo, other: PersonNo| {
@@ -148,11 +149,11 @@ impl LabelledSamples {
         }
     }
 
-    /// Returns the most profitable link threshold in bits for each class of near match. Classes where linking does not pay
-    /// are omitted.
+    /// Returns, for each class of near match, the score threshold in bits at which right links outweigh the cost of wrong ones
+    /// the most. Classes where linking does not pay are omitted.
     ///
-    /// `linked` and `alone` count the records without an ID number that are already linked and still unlinked. Only the
-    /// former resemble the samples compared with their own person, and only the latter can be new persons.
+    /// `linked` and `alone` count the records without an ID number that are already linked and still unlinked. Only the former
+    /// resemble the samples compared with their own person, and only the latter can be new persons.
     #[allow(clippy::cast_precision_loss, reason = "shares need no more than six digits")]
     fn link_thresholds(self, linked: usize, alone: usize) -> FxHashMap<NearMatchClass, f32> {
         let gain = linked as f32 / self.own.max(1) as f32;

@@ -66,10 +66,11 @@ impl<'a> Claims<'a> {
         Some((record.strong(self.number)?, self.name(record).map_or(0, sorted)))
     }
 
-    /// Returns the record's ID number if it probably belongs to another name.
+    /// Returns the hash of the record's ID number if that number probably belongs to someone with another name, judging by the
+    /// rest of the file.
     ///
-    /// A 15-digit number has the same term as its 18-digit form. An odd number is excluded, because the birth date next to it
-    /// shows who else is meant.
+    /// A 15-digit number has the same hash as its 18-digit form. A number of class `Odd` is excluded, because the birth date
+    /// next to it shows who else is meant.
     fn foreign_number(&self, record: &Record) -> Option<u64> {
         let number = record.values[self.number?].as_ref().filter(|given| given.is_good_number())?.term();
         (self.owner.get(&number)?.1 != self.name(record).map_or(0, sorted)).then_some(number)

@@ -29,7 +29,8 @@ pub struct Person {
 }
 
 impl Person {
-    /// Returns the records to rescore when new data arrives. Empty if there are too many.
+    /// Returns the person's weakly linked records, which are scored again when new data arrives in case they belong to someone
+    /// else. Empty if there are too many.
     pub(super) fn records_to_rescore(&self) -> &[Arc<Record>] {
         if self.movable.len() > MAX_RESCORED { &[] } else { &self.movable }
     }
@@ -61,8 +62,8 @@ impl NumberDigest {
     const NONE: Self = Self(0);
     const SEVERAL: Self = Self(1);
 
-    /// Digests a person's numbers. Numbers of other document types always need a full comparison, because not all of them
-    /// conflict.
+    /// Reduces a person's strong ID numbers to a 32-bit digest for a quick conflict check. Several numbers, or a number of
+    /// another document type, give `SEVERAL`, which forces a full comparison, because not all document numbers conflict.
     fn of<'v>(mut numbers: impl Iterator<Item = &'v Value>) -> Self {
         match (numbers.next(), numbers.next()) {
             (None, _) => Self::NONE,
@@ -71,7 +72,8 @@ impl NumberDigest {
         }
     }
 
-    /// Returns whether both sides have ID numbers but none in common, or `None` if that needs a full comparison.
+    /// Returns whether two persons, given by their digests, both have ID numbers but none in common. Returns `None` if only a
+    /// full comparison can tell.
     fn is_another(self, other: Self) -> Option<bool> {
         match (self, other) {
             (Self::NONE, _) | (_, Self::NONE) => Some(false),
@@ -107,7 +109,7 @@ impl People {
         index
     }
 
-    /// Follows merges from any person number to the surviving person.
+    /// Returns the person into whom `person` was finally merged, or `person` itself if never merged.
     pub fn root(&self, mut person: PersonNo) -> PersonNo {
         loop {
             let next = self.summaries[person as usize].root;

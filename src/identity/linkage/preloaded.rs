@@ -10,7 +10,8 @@ use super::{
 };
 
 impl Engine {
-    /// Adds a stored person to the engine and returns their number in it. Call it in order of creation, oldest first.
+    /// Adds a person from the database to the linking engine, and returns their index in the engine. Call it in order of
+    /// creation, oldest first.
     pub fn add_stored_person(&mut self, person: Person) -> PersonNo {
         let index = self.people.add(person);
         self.track_zero_number(trailing_zeros::linkable_number(&self.scorer.rules, self.people.profile(index)), index);
@@ -22,7 +23,8 @@ impl Engine {
         self.people.replace(index, person);
     }
 
-    /// Records that one of the person's records gives an ID number that someone of another name holds.
+    /// Counts `record` as one more claim by `person` to its ID number, which someone with another name holds. The count helps
+    /// to decide whether the two are the same person.
     pub fn claim(&mut self, record: &Record, person: PersonNo) {
         if let Some(number) = record.strong(self.scorer.number) {
             *self.claims.entry((number, person)).or_default() += 1;
@@ -34,20 +36,22 @@ impl Engine {
         self.blocks.put(key, person);
     }
 
-    /// Records that a person holds the strong ID number of `record`.
+    /// Registers `person` as the holder of the ID number in `record`, so that later records with that number find them. Does
+    /// nothing unless the number is strong (fully valid).
     pub fn set_holder(&mut self, record: &Record, person: PersonNo) {
         if let Some(number) = record.strong(self.scorer.number) {
             self.holders.insert(number, person);
         }
     }
 
-    /// Returns how far an equal ID number could be trusted, given the rest of the record.
+    /// Returns how far a shared ID number would prove that `record` is about `person`, judging by the name and the other
+    /// fields.
     pub fn number_trust(&self, record: &Record, person: PersonNo) -> NumberTrust {
         self.scorer.number_trust(record, self.people.profile(person))
     }
 
-    /// Returns whether a record that arrives under a person's reference is about someone else: the name differs, and nothing
-    /// that the record states ties the two together.
+    /// Returns whether a record that arrives with the source system's key for `person` is about someone else: the name differs,
+    /// and no other value in the record ties the two together.
     pub fn is_other_person(&self, record: &Record, person: PersonNo) -> bool {
         self.scorer.is_other_person(record, self.people.profile(person))
     }
@@ -81,8 +85,8 @@ impl Engine {
         fits && staying.iter().all(|other| score(other).bits < now.bits)
     }
 
-    /// Adds an updated record to its known person. Returns that person, or the older person they were merged into as a
-    /// result.
+    /// Adds the new values of an updated source record to the person it is already linked to. Returns that person, or the older
+    /// person they were merged into as a result.
     pub fn add_update(&mut self, record: &Record, person: PersonNo) -> PersonNo {
         self.scorer.terms.count(&self.scorer.rules, record);
         if !self.people.profile(person).covers(record) {

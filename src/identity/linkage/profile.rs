@@ -34,7 +34,7 @@ impl Profile {
         profile
     }
 
-    /// Adds the values of a record.
+    /// Adds the field values of a record to the person's profile, and counts how many records have each value.
     pub fn absorb(&mut self, record: &Record) {
         if self.values.is_empty() {
             self.values.reserve_exact(record.filled());
@@ -70,7 +70,7 @@ impl Profile {
         self.starts[usize::from(field) + 1..].iter_mut().for_each(|start| *start += 1);
     }
 
-    /// Removes a record's contribution, dropping the values that no other record gives.
+    /// Removes a record's values from the person's profile. A value stays if another record also has it.
     pub fn forget(&mut self, record: &Record) {
         self.values.retain_mut(|counted| {
             let given = record.values.get(usize::from(counted.field)).and_then(Option::as_ref) == Some(&counted.value);
@@ -83,7 +83,8 @@ impl Profile {
         });
     }
 
-    /// Marks the ID number with hash `number` in `field` as this person's after all.
+    /// Makes the ID number with hash `number` in `field` count as evidence for this person again, after it was treated as
+    /// someone else's.
     pub fn confirm_number(&mut self, field: usize, number: u64) {
         for counted in
             self.values.iter_mut().filter(|counted| usize::from(counted.field) == field && counted.value.term() == number)
@@ -99,7 +100,7 @@ impl Profile {
         self.values.first().map(|counted| &counted.value)
     }
 
-    /// The values of one field.
+    /// Returns the person's distinct values for the field with this index in the matching rules.
     pub fn of(&self, field: usize) -> impl Iterator<Item = &Value> + Clone {
         self.counted(field).map(|counted| &counted.value)
     }
@@ -140,7 +141,7 @@ pub trait HasFields {
     /// Returns the number of records that have a value in the field.
     fn times(&self, field: usize) -> u32;
 
-    /// Returns the number of records that give this value, which must be one of the field's values.
+    /// Returns how many records have `value` in this field. It must be one of the field's values.
     fn givers(&self, _field: usize, _value: &Value) -> u32 {
         1
     }

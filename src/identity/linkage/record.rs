@@ -60,8 +60,9 @@ impl Record {
         self
     }
 
-    /// Determines whether the ID number belongs to the named person. The name may describe a relative of the holder or
-    /// someone who cannot have a number, and the number may have a label that says whose it is.
+    /// Adjusts the record's name and ID number if the number is not the named person's own, and drops a placeholder number. The
+    /// name may describe a relative of the holder or someone who cannot have a number, and the number may have a label that
+    /// says whose it is.
     fn resolve_number_owner(&mut self, rules: &Rules, texts: &[Option<String>]) {
         let (Some(name), Some(number)) = (rules.of_kind(Kind::Name), rules.of_kind(Kind::Number)) else { return };
         if matches!(&self.values[number], Some(Value::Number(given)) if given.is_dummy()) {
@@ -104,8 +105,8 @@ impl Record {
         (self.values[name], self.values[number]) = (name_value, given);
     }
 
-    /// Sets a birth year for a child whose birth date field holds an age, to distinguish it from its mother. A child that is
-    /// described as hers needs none.
+    /// Converts a child's age in the birth date field to a birth year, to distinguish the child from its mother. Skipped if the
+    /// name already describes it as someone's child.
     fn set_child_birth_year(&mut self, rules: &Rules, texts: &[Option<String>]) {
         let Some(date) = rules.of_kind(Kind::Date).filter(|date| self.values[*date].is_none()) else { return };
         let Some(text) = texts.get(date).and_then(Option::as_deref) else { return };
@@ -120,8 +121,8 @@ impl Record {
         self.values[date] = age::year_of_child(text, born).map(Value::Date);
     }
 
-    /// Drops a birth date that equals the one in the ID number. Source systems copy it from there even if the number is
-    /// unreliable.
+    /// Drops the record's birth date if it equals the date encoded in the ID number, whose field index is `number`. Source
+    /// systems copy it from there even if the ID number is unreliable.
     pub(super) fn forget_birthday_of(&mut self, number: usize) {
         let Some(Value::Number(given)) = &self.values[number] else { return };
         let born = given.birth.map(|born| Value::Date(PartialDate::of(born)));
@@ -191,7 +192,8 @@ impl Record {
         }
     }
 
-    /// Returns a copy whose ID number no longer counts as evidence, and without the birth date and sex derived from it.
+    /// Returns a copy of the record whose ID number no longer counts as evidence, and without the birth date and sex derived
+    /// from it. `number` is the index of the ID number field.
     pub fn without_number(&self, number: Option<usize>) -> Self {
         let mut record = self.clone();
         if let Some(Some(Value::Number(number))) = number.map(|index| &mut record.values[index]) {
@@ -212,7 +214,8 @@ impl Record {
         Self { id: 0, derived: 0, values: values.collect() }.completed(rules)
     }
 
-    /// Returns the hash of the record's ID number if it is strong. `number` is the index of the ID number field.
+    /// Returns the hash of the record's ID number if it is strong (a valid resident ID number or another document's number),
+    /// otherwise `None`. `number` is the index of the ID number field.
     pub fn strong(&self, number: Option<usize>) -> Option<u64> {
         score::strong(number?, self).next()
     }

@@ -23,7 +23,8 @@ pub(super) type PairScores = FxHashMap<(PersonNo, PersonNo), Score>;
 type Neighbours<'a> = FxHashMap<PersonNo, Vec<(PersonNo, &'a Score)>>;
 
 impl Engine {
-    /// Merges all pairs that the scores and vetoes allow, best first, until nothing changes. Returns the undecided pairs.
+    /// Merges all pairs of persons that the match scores and vetoes allow, best first, in passes until nothing changes or the
+    /// pass limit is reached. Returns the scores of the pairs that remain undecided.
     pub(super) fn refine(&mut self) -> PairScores {
         let mut scores = PairScores::default();
         let mut touched: Option<FxHashSet<PersonNo>> = None;
@@ -52,8 +53,8 @@ impl Engine {
         scores
     }
 
-    /// Scores two persons. Returns `None` if they are clearly different and no later step needs the score, as for most pairs
-    /// that share a key.
+    /// Returns the match score of two persons, or `None` if they are clearly different and no later step needs the score. That
+    /// is so for most pairs that share a blocking key.
     fn open_score(&self, one: PersonNo, other: PersonNo) -> Option<Score> {
         let score = self.scorer.score(self.people.profile(one), self.people.profile(other), true);
         let is_in_doubt = || score.zero_number.is_some() || self.is_doubtful(&score) || self.may_be_near_match(&score);
@@ -82,7 +83,8 @@ impl Engine {
         pairs
     }
 
-    /// Merges the matching pairs in order of descending score, and returns the surviving persons.
+    /// Merges the pairs of persons in `scores` that match unambiguously, highest score first, and returns the surviving
+    /// persons.
     fn merge_best_first(&mut self, scores: &PairScores) -> FxHashSet<PersonNo> {
         let mut neighbours = Neighbours::default();
         let mut order: Vec<(PersonNo, PersonNo, &Score)> = Vec::new();
@@ -112,7 +114,7 @@ impl Engine {
         survivors
     }
 
-    /// Returns whether both sides give a phone number that nobody outside `persons` gives.
+    /// Returns whether `one` and `other` share a phone number that no person outside `persons` has.
     pub(super) fn share_a_phone_alone(&self, one: &impl HasFields, other: &impl HasFields, persons: [PersonNo; 2]) -> bool {
         let Some(phone) = self.scorer.rules.of_kind(Kind::Phone) else { return false };
         let read = |value: &Value| if let Value::Phone(phone) = value { Some(*phone) } else { None };
@@ -152,7 +154,8 @@ impl Engine {
         }
     }
 
-    /// Rebuilds the list of review questions from the earlier ones and the undecided pairs, highest score first.
+    /// Rebuilds the list of person pairs that need a review, highest score first, from the earlier entries that are still open
+    /// and the undecided pairs in `scores`.
     pub(super) fn rebuild_questions(&mut self, scores: &PairScores) {
         let mut seen: FxHashSet<(PersonNo, PersonNo)> = FxHashSet::default();
         let mut questions = std::mem::take(&mut self.questions);

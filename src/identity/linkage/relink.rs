@@ -29,7 +29,8 @@ pub struct Moved {
 type LeavingRecords = (PersonNo, Vec<Arc<Record>>);
 
 impl Engine {
-    /// Remembers a record as movable if no strong ID number ties it to its person.
+    /// Remembers that a record may later be moved away from `person`, if no strong ID number ties it to them. Only a limited
+    /// number of such records is kept per person.
     pub(super) fn track_movable(&mut self, record: &Record, person: PersonNo) {
         let loose = &mut self.people.get_mut(person).movable;
         if record.id != 0 && loose.len() < MAX_MOVABLE && record.strong(self.scorer.number).is_none() {
@@ -37,15 +38,16 @@ impl Engine {
         }
     }
 
-    /// Returns whether the person already has an identical movable record. The two will move together.
+    /// Returns whether the person already has an identical record among those that may still move to someone else. The two will
+    /// move together.
     pub(super) fn has_identical_record(&self, record: &Record, person: PersonNo) -> bool {
         record.id != 0 && self.person(person).movable.iter().any(|loose| loose.id == record.id)
     }
 
-    /// Relinks weak records after a person gains new data: those that no longer fit the person, and those that fit better on
-    /// the other side of a candidate pair.
+    /// After `person` gains new data, relinks records that were linked without a strong ID number: those that no longer fit
+    /// their person, and those that fit better across `person` and a current candidate.
     ///
-    /// `except` is the record that was just linked. It moves only together with its household.
+    /// `except` is the ID of the record that was just linked. It moves only together with records that share its home or phone.
     pub(super) fn reconsider(&mut self, person: PersonNo, except: u64) {
         let limit = self.scorer.rules.decide.compare;
         let mut leaving = Vec::new();
@@ -67,7 +69,7 @@ impl Engine {
         }
     }
 
-    /// Collects the records that would not be linked to their person if they arrived now.
+    /// Adds to `leaving` the person's weakly linked records that would not be linked to them if they arrived now.
     fn collect_misfits(&self, person: PersonNo, leaving: &mut Vec<LeavingRecords>) {
         let state = self.person(person);
         let fits = |record: &Record| {
@@ -82,7 +84,7 @@ impl Engine {
         }
     }
 
-    /// Collects the records of `from` that fit `to` at least as well.
+    /// Adds to `leaving` the weakly linked records of person `from` that fit person `to` about as well or better.
     fn collect_better_fits(&self, from: PersonNo, to: PersonNo, leaving: &mut Vec<LeavingRecords>) {
         let (from_person, to_person) = (self.person(from), self.person(to));
         if from_person.records < 2 {
@@ -116,7 +118,8 @@ impl Engine {
         self.scorer.score(record, &ProfileWithout { profile: &person.profile, without: record }, true)
     }
 
-    /// Detaches records from a person and links them again. All are detached first, so that none supports another's link.
+    /// Detaches `records` from person `from` and matches each again, possibly to another or a new person. All are detached
+    /// first, so that none supports another's link.
     fn relink_records(&mut self, from: PersonNo, mut records: Vec<Arc<Record>>) {
         let from = self.root(from);
         records.retain(|record| self.detach_if_movable(from, record));
@@ -130,7 +133,8 @@ impl Engine {
         self.questions[question_count..].iter_mut().for_each(|question| question.from_reconsideration = true);
     }
 
-    /// Detaches a record from its person if it is movable, and returns whether it did. A person's last record always stays.
+    /// Detaches a record from person `from`, and returns whether it did. A record stays if it is pinned, tied to the person by
+    /// a strong ID number, or the person's last.
     fn detach_if_movable(&mut self, from: PersonNo, record: &Record) -> bool {
         let person = self.people.get_mut(from);
         let index = person.movable.iter().position(|loose| loose.id == record.id).filter(|_| person.records > 1);
@@ -148,8 +152,8 @@ impl Engine {
         self.verdict(&self.scorer.score(now, &rest, true)) != Verdict::Link && self.detach_if_movable(person, before)
     }
 
-    /// Returns the movable records that a shared home or phone ties to the rest of their person. Excludes records with a
-    /// merely similar name, which may turn out to be a twin's.
+    /// Returns the IDs of the person's weakly linked records that a shared home or phone ties to their other records. Excludes
+    /// records with a merely similar name, which may turn out to be a twin's.
     pub fn records_linked_by_home(&self, person: PersonNo) -> impl Iterator<Item = u64> {
         let state = self.person(person);
         let is_tied = |score: Score| {

@@ -10,7 +10,8 @@ use super::{
 };
 use crate::linkage::value::class::Class;
 
-/// Reclassifies a valid ID number as damaged if at least as many records with the same name give a number that rounds to it.
+/// Marks a valid ID number in `records` as damaged if it looks like the result of floating-point rounding: at least as many
+/// records with the same name have a number that rounds to it.
 pub(super) fn demote_rounded_numbers(rules: &Rules, records: &mut [Record]) {
     let (Some(name), Some(number)) = (rules.of_kind(Kind::Name), rules.of_kind(Kind::Number)) else { return };
     let bearers = || records.iter().filter_map(|record| name_and_number(record, name, number));
@@ -34,8 +35,8 @@ pub(super) fn demote_rounded_numbers(rules: &Rules, records: &mut [Record]) {
     }
 }
 
-/// Returns the names that have two different ID numbers with the same `f64` value. This is a prefilter, because computing all
-/// roundings is slow.
+/// Takes pairs of (name hash, ID number), and returns the name hashes that have two different ID numbers with the same `f64`
+/// value. This is a prefilter, because computing all roundings is slow.
 fn names_with_equal_floats<'a>(bearers: impl Iterator<Item = (u64, &'a Number)>) -> FxHashSet<u64> {
     let mut first: FxHashMap<u64, &Number> = FxHashMap::default();
     let mut is_second = |name_hash: u64, given: &'a Number| {
@@ -45,7 +46,8 @@ fn names_with_equal_floats<'a>(bearers: impl Iterator<Item = (u64, &'a Number)>)
     bearers.filter_map(|(name_hash, given)| is_second(name_hash, given).then_some(name_hash)).collect()
 }
 
-/// Returns the hash of a record's name and its ID number.
+/// Returns (hash of the record's name, its ID number), or `None` if either is missing. `name` and `number` are the field
+/// indexes.
 fn name_and_number(record: &Record, name: usize, number: usize) -> Option<(u64, &Number)> {
     match (&record.values[name], &record.values[number]) {
         (Some(Value::Name(name_value)), Some(Value::Number(given))) => Some((name_value.term, given)),

@@ -21,7 +21,7 @@ impl TermFrequencies {
         Self { counts: vec![FxHashMap::default(); rules.fields.len()], records: vec![0; rules.fields.len()] }
     }
 
-    /// Counts the values of a record.
+    /// Adds a record's values to the frequency counts, for the fields whose match weight depends on how common a value is.
     pub fn count(&mut self, rules: &Rules, record: &super::Record) {
         for (field, value) in record.values.iter().enumerate() {
             if let (Some(value), true) = (value, rules.fields[field].terms) {
@@ -31,14 +31,15 @@ impl TermFrequencies {
         }
     }
 
-    /// Sets externally counted frequencies: `records` records have a value in the field, and `count` of them have this term.
+    /// Sets a frequency that was counted elsewhere: `records` records have a value in the field, and `count` of them have the
+    /// value whose hash is `term`.
     pub fn set_frequency(&mut self, field: usize, term: u64, count: u32, records: u32) {
         self.counts[field].insert(term, count);
         self.records[field] = records;
     }
 
-    /// Returns the smoothed share of records that have a term. `own` is the number of those records that belong to the
-    /// persons being compared.
+    /// Returns the share of records whose value in `field` has the hash `term`, smoothed towards `average`. `own` is how many
+    /// of those records belong to the persons being compared, which must not make the value look common.
     #[allow(clippy::cast_precision_loss, reason = "frequencies need no more than six digits")]
     pub(super) fn frequency(&self, field: usize, term: u64, own: u32, average: f32) -> f32 {
         let count = self.counts[field].get(&term).copied().unwrap_or(0);

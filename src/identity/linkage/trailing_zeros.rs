@@ -21,8 +21,8 @@ use super::{
 /// persons are not compared with each other.
 pub const PLACEHOLDER_PERSONS: usize = 64;
 
-/// Returns the [untruncated](Number::with_genuine_zeros) number of a record or person, unless the stated birth date shows that it
-/// is a relative's.
+/// Returns the [valid ID number ending in 000](Number::with_genuine_zeros) of a record or person. Returns `None` if there is
+/// none, or if the stated birth date shows that it is a relative's.
 pub fn stated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     let number = one.each(rules.of_kind(Kind::Number)?).filter_map(of_resident).find_map(Number::with_genuine_zeros)?;
     let is_far = |value: &Value| matches!(value, Value::Date(day) if number.is_far_from(*day));
@@ -30,13 +30,14 @@ pub fn stated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     (!is_anothers).then_some(number)
 }
 
-/// Like [`stated_number`], but only if the number may link records. Clerks write four zeros for everyone with one county and birth
-/// date.
+/// Returns the valid ID number ending in 000 of a record or person, if it may be used to link records. A number ending in four
+/// zeros may not, because clerks write that for everyone with one county and birth date.
 pub fn linkable_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     stated_number(rules, one).filter(|number| !number.may_be_made_up())
 }
 
-/// Like [`stated_number`], but only if the record or person has no other valid resident ID number.
+/// Returns the valid ID number ending in 000 of a record or person, unless they also have another valid resident ID number or
+/// their birth date shows that it is a relative's.
 pub fn claimed(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     let number = stated_number(rules, one)?;
     let is_other = |other: &Number| other.with_genuine_zeros().map_or_else(|| other.class.is_evidence(), |other| other != number);
@@ -44,7 +45,8 @@ pub fn claimed(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     (!has_other).then_some(number)
 }
 
-/// Like [`claimed`], but only if the number may link records and the sex does not show a truncation.
+/// Returns the valid ID number ending in 000 of a record or person if it looks genuine: it is their only one, it is not made
+/// up, and their sex does not show that a spreadsheet truncated it.
 fn untruncated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     let number = claimed(rules, one).filter(|number| !number.may_be_made_up())?;
     let is_truncated = rules.of_kind(Kind::Category).is_some_and(|sex| all(one.each(sex), |sex| proves_truncation(&number, sex)));
@@ -79,8 +81,8 @@ fn all<'v>(values: impl Iterator<Item = &'v Value>, predicate: impl Fn(&Value) -
 }
 
 impl Scorer {
-    /// Returns the term of a number ending in 000 that may be the genuine number of both sides. They must have the same name,
-    /// or one must have no name and no conflicting home.
+    /// Returns the hash of an ID number ending in 000 that both records or persons have and that may be genuine, otherwise
+    /// `None`. They must have the same name, or one must have no name and no conflicting home.
     pub(super) fn shared_zero_number(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<u64> {
         let level = self.number.and_then(|index| score.levels[index]);
         if level != Some(TWO_EDITS) || score.vetoed || score.other_veto {
@@ -95,21 +97,22 @@ impl Scorer {
 }
 
 impl Engine {
-    /// Returns whether a shared number ending in 000 links the scored pair. If two named persons give it, a nameless record
-    /// could belong to either and is not linked.
+    /// Returns whether the pair behind `score` should be linked because they share an ID number ending in 000. If two named
+    /// persons have that number, a nameless record could belong to either and is not linked.
     pub(super) fn links_by_zero_number(&self, score: &Score) -> bool {
         let is_shared = |number| self.crowded.contains(&number) || self.count_named_with_number(number) > 1;
         score.zero_number.is_some_and(|number| self.scorer.is_within(score, Kind::Name, 0) || !is_shared(number))
     }
 
-    /// Returns the other persons who give this person's number ending in 000.
+    /// Returns the other persons who have the same ID number ending in 000 as `person`.
     pub(super) fn others_with_number(&self, person: PersonNo) -> impl Iterator<Item = PersonNo> {
         let persons = linkable_number(&self.scorer.rules, self.people.profile(person))
             .map(|number| self.persons_with_number(number.term()));
         persons.into_iter().flatten().filter(move |other| *other != person)
     }
 
-    /// Merges the persons whom the number with this term would have linked, unless they are marked as different.
+    /// Merges the persons who share an ID number ending in 000 and would be linked by it, unless they are marked as different.
+    /// `number` is its hash.
     pub fn merge_by_zero_number(&mut self, number: u64) {
         let mut persons = Vec::from_iter(self.persons_with_number(number));
         // Merge named persons first. One name under two keys would look like twins to the nameless ones.
@@ -140,8 +143,8 @@ impl Engine {
         }
     }
 
-    /// Returns the persons who currently give the number with this term. Empty if the number is a placeholder shared by a
-    /// crowd.
+    /// Returns the persons whose records currently contain the ID number ending in 000 whose hash is `number`. Empty if so many
+    /// persons use it that it is a placeholder.
     fn persons_with_number(&self, number: u64) -> BTreeSet<PersonNo> {
         let gives = |person: &PersonNo| {
             stated_number(&self.scorer.rules, self.people.profile(*person)).is_some_and(|it| it.term() == number)

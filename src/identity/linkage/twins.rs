@@ -29,7 +29,8 @@ impl Engine {
             && (both.same_home || (may_live_together && has_twins_number))
     }
 
-    /// Returns whether the birth date is equal and the visible parts of name, sex and address do not contradict a match.
+    /// Returns whether a record could be the compared person's, with a masked character in its name: the birth date is equal,
+    /// and the visible name, the sex and the address do not contradict a match.
     pub(super) fn may_be_masked_twin(&self, score: &Score) -> bool {
         let allows = |kind: Kind, worst| self.scorer.level(score, kind).is_none_or(|level| level <= worst);
         self.masked_level(score).is_some()
@@ -38,8 +39,8 @@ impl Engine {
             && allows(Kind::Address, SAME_STREET)
     }
 
-    /// Returns the name's level if it may hide a character. A gap matches any rare character as a homophone, so it
-    /// distinguishes twins only if one of them has no rare character.
+    /// Returns the names' similarity level in `score` if a masked character could explain it, otherwise `None`. A gap matches
+    /// any rare character as a homophone, so it distinguishes twins only if one of them has no rare character.
     fn masked_level(&self, score: &Score) -> Option<Level> {
         let level = score.levels[self.scorer.rules.of_kind(Kind::Name)?].unwrap_or(WILD);
         matches!(level, HOMOPHONE | WILD).then_some(level)

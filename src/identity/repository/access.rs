@@ -71,7 +71,8 @@ pub(super) fn first<T: FromRow>(rows: Vec<Row>) -> Option<T> {
     rows.into_iter().next().map(|row| T::read(&row, &mut 0))
 }
 
-/// Executes one SQL statement over already sorted rows. Does nothing if there are none.
+/// Executes one SQL statement with the already sorted `rows` as its `{rows}` table and `more` as parameters from `$2` on. Does
+/// nothing if there are no rows.
 pub(super) async fn execute_rows(tx: &mut Tx, statement: &str, rows: Rows, more: &[Arg]) -> Result<(), Error> {
     if rows.is_empty() {
         return Ok(());
@@ -80,7 +81,8 @@ pub(super) async fn execute_rows(tx: &mut Tx, statement: &str, rows: Rows, more:
     tx.execute(statement, &args).await.map(drop)
 }
 
-/// Executes one SQL statement over a few JSON object rows, sorted by the field `by`. Does nothing if there are none.
+/// Executes one SQL statement with a few JSON objects, sorted by the field `by`, as its `{rows}` table and `more` as parameters
+/// from `$2` on. Does nothing if there are no rows.
 pub(super) async fn execute_json_rows(
     tx: &mut Tx,
     statement: &str,
@@ -109,7 +111,8 @@ pub(crate) struct Retirement<'a> {
 }
 
 impl Retirement<'_> {
-    /// Returns the change ID. It includes the time, because a key can be revived by a split and retired again.
+    /// Returns the ID of this person merge. It includes the time, because a split can bring the retired key back and a later
+    /// merge can retire it again.
     pub(crate) fn change_id(&self) -> String {
         format!("merged:{}:{}", self.old, self.at)
     }
@@ -119,7 +122,8 @@ impl Retirement<'_> {
     }
 }
 
-/// Executes one SQL statement over merges, in the order of their retired keys.
+/// Executes one SQL statement with the person merges as its `{rows}` table, sorted by retired key. Does nothing if there are
+/// none.
 pub(super) async fn execute_merges(tx: &mut Tx, statement: &str, merges: &[Retirement<'_>]) -> Result<(), Error> {
     execute_json_rows(tx, statement, merges.iter().map(Retirement::json).collect(), "old", &[]).await
 }

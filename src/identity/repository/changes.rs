@@ -220,13 +220,14 @@ pub(crate) async fn change(reader: Reader<'_>, id: &str) -> Result<Option<Change
     reader.read(&sql, &[id.into()]).await.map(first)
 }
 
-/// Returns the changes that involve one of the given keys, newest first.
+/// Returns the person merges and splits that involve one of these person keys, newest first.
 pub(crate) async fn changes_of_keys(store: &Store, keys: &[String]) -> Result<Vec<Change>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM identity_event e WHERE e.id IN {ABOUT} ORDER BY e.at DESC, e.id");
     store.read(&sql, &[json_keys(keys)]).await.map(all)
 }
 
-/// Returns the manual changes of the given keys that were made after `at` and are still in effect, newest first.
+/// Returns the manual merges and splits that involve one of these person keys, were made after `at` and have not been undone.
+/// Newest first.
 pub(crate) async fn manual_changes_after(tx: &mut Tx, keys: &[String], at: i64) -> Result<Vec<Change>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM identity_event e WHERE e.id IN {ABOUT} AND e.at > $2 AND {BY_HAND} ORDER BY e.at DESC, e.id"
@@ -234,7 +235,8 @@ pub(crate) async fn manual_changes_after(tx: &mut Tx, keys: &[String], at: i64) 
     tx.read(&sql, &[json_keys(keys), at.into()]).await.map(all)
 }
 
-/// Selects all changes that involve one of the given keys.
+/// Returns all merges and splits that involve one of these person keys, each with the revision of the person index that made
+/// it.
 pub(crate) async fn events_of_keys(store: &Store, keys: Rows) -> Result<Vec<RevisedEvent>, Error> {
     let sql = "SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
          WHERE person_key IN (SELECT value ->> 0 FROM {rows}) \
@@ -243,28 +245,29 @@ pub(crate) async fn events_of_keys(store: &Store, keys: Rows) -> Result<Vec<Revi
     store.read(sql, &[keys.into()]).await.map(all)
 }
 
-/// Selects the other person of every merge and split of the given keys.
+/// Returns the keys of the persons who were merged with or split from one of these person keys.
 pub(crate) async fn related_keys(store: &Store, keys: &[String]) -> Result<Vec<String>, Error> {
     let sql = "SELECT i.other_key FROM identity_event i WHERE i.person_key IN (SELECT value ->> 0 FROM {rows}) \
          UNION SELECT i.person_key FROM identity_event i WHERE i.other_key IN (SELECT value ->> 0 FROM {rows})";
     store.read(sql, &[Arg::rows(keys)]).await.map(all)
 }
 
-/// Returns the last merge that retired a key, or an empty default if there is none.
+/// Returns the latest merge in which the person key `retired` was replaced by another, or an empty default if there is none.
 pub(crate) async fn last_merge(tx: &mut Tx, retired: &str) -> Result<Merge, Error> {
     let sql = "SELECT id, at, turn FROM identity_event WHERE other_key = $1 AND COALESCE(kind = 'person.merged', FALSE) \
          ORDER BY at DESC LIMIT 1";
     Ok(first(tx.read(sql, &[retired.into()]).await?).unwrap_or_default())
 }
 
-/// Returns the time of the latest unpublished and of the latest published change, each before its bound. 0 if there is none.
+/// Returns two timestamps: that of the latest unpublished merge or split before `unpublished_before`, and that of the latest
+/// published one before `published_before`. Each is 0 if there is none.
 pub(crate) async fn latest_change_times(tx: &mut Tx, unpublished_before: i64, published_before: i64) -> Result<Vec<i64>, Error> {
     let sql = "SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 0 AND at < $1 \
          UNION ALL SELECT COALESCE(MAX(at), 0) FROM identity_event WHERE published = 1 AND at < $2";
     tx.read(sql, &[unpublished_before.into(), published_before.into()]).await.map(all)
 }
 
-/// Adds merges to the outbox.
+/// Adds a `person.merged` event for each merge to the outbox.
 pub(crate) async fn insert_merges(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
          SELECT value ->> 'id', 'person.merged', value ->> 'new', value ->> 'old', value ->> 'e', CAST(value ->> 'at' AS BIGINT), 0, \
@@ -272,26 +275,28 @@ pub(crate) async fn insert_merges(tx: &mut Tx, merges: &[Retirement<'_>]) -> Res
     execute_merges(tx, sql, merges).await
 }
 
-/// Adds a split to the outbox.
+/// Adds a `person.split` event to the outbox. `kept` and `new` are the two resulting person keys, and `event_id` is the event
+/// or manual decision that caused the split.
 pub(crate) async fn insert_split(tx: &mut Tx, id: &str, kept: &str, new: &str, event_id: &str, at: i64) -> Result<(), Error> {
     let sql = "INSERT INTO identity_event (id, kind, person_key, other_key, event_id, at, published, turn) \
          VALUES ($1, 'person.split', $2, $3, $4, $5, 0, (SELECT turn FROM identity_turn WHERE name = 'index'))";
     tx.execute(sql, &[id.into(), kept.into(), new.into(), event_id.into(), at.into()]).await.map(drop)
 }
 
-/// Records that the change `id` was undone by the change `undo`.
+/// Marks the merge or split `id` as undone by the merge or split `undo`.
 pub(crate) async fn set_undone(tx: &mut Tx, id: &str, undo: &str) -> Result<(), Error> {
     let sql = "UPDATE identity_event SET undone = $2 WHERE id = $1";
     tx.execute(sql, &[id.into(), undo.into()]).await.map(drop)
 }
 
-/// Records that the change `id` undid the change `undone`.
+/// Marks the merge or split `id` as the reversal of the merge or split `undone`.
 pub(crate) async fn set_undoes(tx: &mut Tx, id: &str, undone: &str) -> Result<(), Error> {
     let sql = "UPDATE identity_event SET undoes = $2 WHERE id = $1";
     tx.execute(sql, &[id.into(), undone.into()]).await.map(drop)
 }
 
-/// Logs the records, ID numbers and review task sides that merges are about to move, so that they can be undone.
+/// Stores which source records, ID numbers and open review tasks these person merges are about to move, so that the merges can
+/// be undone.
 pub(crate) async fn log_merges(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO identity_moved (change, kind, id) \
          SELECT value ->> 'id', 'record', s.reference_id FROM {rows} CROSS JOIN source_record s WHERE s.person_key = value ->> 'old' \
@@ -304,13 +309,13 @@ pub(crate) async fn log_merges(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result
     execute_merges(tx, sql, merges).await
 }
 
-/// Adds entries to the logs of earlier merges.
+/// Backfills the log of which source records, ID numbers and review tasks earlier merges moved, which an undo needs.
 pub(crate) async fn insert_merge_log(tx: &mut Tx, entries: &[MergeLogEntry<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO identity_moved (change, kind, id) SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows}";
     execute_rows(tx, sql, entries.iter().collect(), &[]).await
 }
 
-/// Logs the IDs of the events that a split moves.
+/// Stores the IDs of the events that the person split `split` moves to the other person.
 pub(crate) async fn log_split_events(tx: &mut Tx, events: Rows, split: &str) -> Result<(), Error> {
     let sql = "INSERT INTO identity_moved (change, kind, id) SELECT $2, 'event', value ->> 0 FROM {rows}";
     execute_rows(tx, sql, events, &[split.into()]).await
@@ -322,19 +327,19 @@ pub(crate) async fn log_split_households(tx: &mut Tx, created: &[String], split:
     execute_rows(tx, sql, created.iter().collect(), &[split.into()]).await
 }
 
-/// Returns the entries of [`log_split_households`].
+/// Returns the households that a person split created, each as `"<new key> <original key>"`.
 pub(crate) async fn split_households(tx: &mut Tx, split: &str) -> Result<Vec<String>, Error> {
     let sql = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'household'";
     tx.read(sql, &[split.into()]).await.map(all)
 }
 
-/// Returns the IDs of the records that a merge moved.
+/// Returns the IDs of the source records that the merge with this ID moved to the surviving person.
 pub(crate) async fn merged_records(tx: &mut Tx, merge: &str) -> Result<Vec<String>, Error> {
     let sql = "SELECT id FROM identity_moved WHERE change = $1 AND kind = 'record'";
     tx.read(sql, &[merge.into()]).await.map(all)
 }
 
-/// Selects the records moved by the first merge of two keys at or after a given time.
+/// Returns the IDs of the source records moved by the first merge of person `retired` into `kept` at or after the time `since`.
 pub(crate) async fn joined_records(
     store: &Store,
     kept: &PersonKey,
@@ -346,7 +351,7 @@ pub(crate) async fn joined_records(
     store.read(sql, &[kept.as_str().into(), retired.as_str().into(), since.into()]).await.map(all)
 }
 
-/// Selects the records that each retired key had at its last merge.
+/// For each person who was merged into `key`, returns their retired key with the source records that its last merge moved.
 pub(crate) async fn records_by_retired_key(tx: &mut Tx, key: &PersonKey) -> Result<Vec<RetiredKeyRecord>, Error> {
     let sql = "SELECT r.old_key, m.id FROM person_redirect r CROSS JOIN identity_moved m WHERE r.new_key = $1 \
          AND m.change = (SELECT e.id FROM identity_event e WHERE e.other_key = r.old_key AND COALESCE(e.kind = 'person.merged', FALSE) \
@@ -354,14 +359,15 @@ pub(crate) async fn records_by_retired_key(tx: &mut Tx, key: &PersonKey) -> Resu
     tx.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Returns the ID numbers that a merge moved and that `holder` still holds.
+/// Returns the hashes of the resident ID numbers that the merge with this ID moved and that `holder` still holds.
 pub(crate) async fn merged_numbers(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<Vec<MergedNumber>, Error> {
     let sql = "SELECT i.number_hash, i.awarded FROM identity_moved m CROSS JOIN person_identifier i \
          WHERE m.change = $1 AND m.kind = 'number' AND i.number_hash = m.id AND i.active = 1 AND i.person_key = $2";
     tx.read(sql, &[merge.into(), holder.as_str().into()]).await.map(all)
 }
 
-/// Selects the numbers moved by the last merge of each key that redirects to a person, latest first.
+/// For each person who was merged into `holder`, returns their retired key with the ID numbers that its last merge moved and
+/// that `holder` still holds. Latest merge first.
 pub(crate) async fn numbers_by_retired_key(tx: &mut Tx, holder: &PersonKey) -> Result<Vec<RetiredKeyNumber>, Error> {
     let sql = "SELECT r.old_key, i.number_hash, i.awarded FROM person_redirect r CROSS JOIN identity_moved m \
          CROSS JOIN person_identifier i WHERE r.new_key = $1 AND m.change = (SELECT e.id FROM identity_event e \
@@ -370,7 +376,8 @@ pub(crate) async fn numbers_by_retired_key(tx: &mut Tx, holder: &PersonKey) -> R
     tx.read(sql, &[holder.as_str().into()]).await.map(all)
 }
 
-/// Returns the changes that retired or split off one of the given keys, oldest first.
+/// Returns the merges and splits that retired or split off one of these person keys, oldest first, each with the number of
+/// entries in its log of moved items.
 pub(crate) async fn logged_changes(tx: &mut Tx, keys: &[String]) -> Result<Vec<LoggedChange>, Error> {
     let sql = format!(
         "SELECT {COLUMNS}, e.turn, (SELECT COUNT(*) FROM identity_moved m WHERE m.change = e.id) FROM identity_event e \
@@ -379,7 +386,8 @@ pub(crate) async fn logged_changes(tx: &mut Tx, keys: &[String]) -> Result<Vec<L
     tx.read(&sql, &[Arg::rows(keys)]).await.map(all)
 }
 
-/// Returns the current keys of the persons with a merge of format 1 that has no log.
+/// Returns the current keys of the persons who were merged under database format 1 and have no log yet of what that merge
+/// moved.
 pub(crate) async fn persons_with_unlogged_merges(store: &Store) -> Result<Vec<PersonKey>, Error> {
     let sql = "SELECT DISTINCT COALESCE(r.new_key, e.other_key) FROM identity_event e \
          LEFT JOIN person_redirect r ON r.old_key = e.other_key WHERE e.turn = 0 AND e.kind = 'person.merged' \
@@ -394,7 +402,7 @@ pub struct UnsupervisedSplit {
     pub other_key: String,
 }
 
-/// Lists up to `limit` splits that supervision has not processed yet.
+/// Lists up to `limit` person splits that the supervision (fraud detection) rules have not processed yet.
 ///
 /// # Errors
 /// The database failed.
@@ -404,8 +412,8 @@ pub async fn unsupervised_splits(store: &Store, limit: i64) -> Result<Vec<Unsupe
     Ok(rows.iter().map(|row| UnsupervisedSplit { id: row.text(0), person_key: row.text(1), other_key: row.text(2) }).collect())
 }
 
-/// Marks splits as processed by supervision. On PostgreSQL, skips splits that are being published, because the publisher locks
-/// the same rows in a different order. They are processed again later.
+/// Marks person splits as processed by the supervision (fraud detection) rules. On PostgreSQL, skips splits that are being
+/// published, because the publisher locks the same rows in a different order. They are processed again later.
 ///
 /// # Errors
 /// The database failed.
@@ -428,27 +436,30 @@ pub async fn unpublished_events(store: &Store, limit: i64) -> Result<Vec<Identit
     store.read(sql, &[limit.into()]).await.map(all)
 }
 
-/// Returns the decision counter of the oldest unpublished change.
+/// Returns the person index revision (count of identity decisions) of the oldest merge or split still in the outbox, or `None`
+/// if all are published.
 pub(crate) async fn first_unpublished_revision(store: &Store) -> Result<Option<i64>, Error> {
     let sql = "SELECT turn FROM identity_event WHERE published = 0 ORDER BY at LIMIT 1";
     store.read(sql, &[]).await.map(first)
 }
 
-/// Returns whether there is an unpublished change or a note about late records.
+/// Returns whether a person merge or split is still unpublished, or must still be applied to events that were stored
+/// concurrently with it.
 pub(crate) async fn has_pending_changes(store: &Store) -> Result<bool, Error> {
     let sql = "SELECT id FROM identity_event WHERE published = 0 UNION ALL SELECT id FROM identity_late LIMIT 1";
     Ok(!store.read(sql, &[]).await?.is_empty())
 }
 
-/// Marks changes as published, and returns how many of them were unpublished.
+/// Marks the merges and splits with these IDs as published in the outbox, and returns how many of them were unpublished.
 pub(crate) async fn mark_events_published(tx: &mut Tx, ids: Rows) -> Result<u64, Error> {
     let sql = "UPDATE identity_event SET published = 1 FROM {rows} \
          WHERE identity_event.id = value ->> 0 AND COALESCE(published = 0, FALSE)";
     tx.execute(sql, &[ids.into()]).await
 }
 
-/// Inserts a note for each change of these persons after the decision counter `revision`. The note has the time of the last
-/// such change of any person. `suffix` makes its ID unique.
+/// Queues a follow-up task in `identity_late` for each merge or split of `persons` after the index `revision`, so that it also
+/// reaches events stored concurrently. Each task is dated to the last such change of any person. `suffix` makes the task IDs
+/// unique.
 pub(crate) async fn note_changes(tx: &mut Tx, persons: Rows, revision: i64, suffix: &str) -> Result<(), Error> {
     let sql = "WITH since AS (SELECT id, at, kind, person_key, other_key FROM identity_event WHERE turn > $2), \
          changed AS (SELECT id, at, kind, CASE WHEN kind = 'person.split' THEN person_key ELSE other_key END AS k FROM since) \
@@ -459,10 +470,11 @@ pub(crate) async fn note_changes(tx: &mut Tx, persons: Rows, revision: i64, suff
     tx.put(sql, [persons.into(), revision.into(), suffix.into()]).await
 }
 
-/// Inserts a note for each split that revived a key of the batch after a merge that was not published yet.
+/// Queues a split for republishing if it brought back one of the keys in `persons` after a merge newer than `published`, the
+/// last published revision. `suffix` makes the task IDs unique.
 ///
-/// If that merge is published after these records, it moves them to the other person. The split lists them only if they were
-/// already committed.
+/// If that merge is published after the records being stored, it moves them to the other person. The split lists them only if
+/// they were already committed.
 pub(crate) async fn note_revivals(tx: &mut Tx, persons: Rows, published: i64, suffix: &str) -> Result<(), Error> {
     let sql = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) \
          SELECT s.id || ':back' || $3, s.id, (SELECT MAX(at) FROM identity_event WHERE turn > $2) + 1, s.other_key, s.person_key, 'tell' \
@@ -472,52 +484,56 @@ pub(crate) async fn note_revivals(tx: &mut Tx, persons: Rows, published: i64, su
     tx.put(sql, [persons.into(), published.into(), suffix.into()]).await
 }
 
-/// Inserts a note for a split, so that it is reassigned again later. A batch that commits concurrently and the split cannot see
-/// each other.
+/// Queues a follow-up task to reassign the events of `person` once more after a split. A batch of records that commits
+/// concurrently and the split cannot see each other.
 pub(crate) async fn note_split(tx: &mut Tx, split: &str, at: i64, person: &str) -> Result<(), Error> {
     let sql = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) VALUES ($1, $1, $2, $3, '', 'follow')";
     tx.execute(sql, &[split.into(), at.into(), person.into()]).await.map(drop)
 }
 
-/// Returns the IDs of the oldest notes whose events must be reassigned.
+/// Returns the IDs of up to `limit` of the oldest queued tasks for reassigning a person's events after a merge or split.
 pub(crate) async fn due_note_ids(store: &Store, limit: i64) -> Result<Vec<String>, Error> {
     let sql = "SELECT id FROM identity_late WHERE step = 'follow' ORDER BY at LIMIT $1";
     store.read(sql, &[limit.into()]).await.map(all)
 }
 
-/// Returns a note by ID, with the current key of its person.
+/// Returns the queued task `id` for reassigning a person's events after a merge or split, with that person's current key.
+/// `None` if the task no longer exists.
 pub(crate) async fn late_note(tx: &mut Tx, id: &str) -> Result<Option<LateNote>, Error> {
     let sql = "SELECT COALESCE(r.new_key, l.person_key), e.event_id FROM identity_late l JOIN identity_event e ON e.id = l.change \
          LEFT JOIN person_redirect r ON r.old_key = l.person_key WHERE l.id = $1";
     tx.read(sql, &[id.into()]).await.map(first)
 }
 
-/// Deletes a note that has been processed.
+/// Deletes a completed task from `identity_late`, the queue of follow-up work after merges and splits.
 pub(crate) async fn delete_note(tx: &mut Tx, id: &str) -> Result<(), Error> {
     let sql = "DELETE FROM identity_late WHERE id = $1";
     tx.execute(sql, &[id.into()]).await.map(drop)
 }
 
-/// Moves a note to the end of the queue.
+/// Moves a follow-up task for a merge or split to the end of its queue, by setting its time to `now`.
 pub(crate) async fn postpone_note(store: &Store, id: &str, now: i64) -> Result<(), Error> {
     let sql = "UPDATE identity_late SET at = $2 WHERE id = $1";
     store.write(sql, &[id.into(), now.into()]).await.map(drop)
 }
 
-/// Returns the oldest changes that must be published again.
+/// Returns up to `limit` of the oldest merges and splits that must be published again, because events with the old person keys
+/// were stored concurrently.
 pub(crate) async fn republications(store: &Store, limit: i64) -> Result<Vec<Republication>, Error> {
     let sql = "SELECT l.id, e.kind, l.led_to, l.person_key, e.event_id, l.at, e.id \
          FROM identity_late l CROSS JOIN identity_event e WHERE e.id = l.change AND l.step = 'tell' ORDER BY l.at, l.id LIMIT $1";
     store.read(sql, &[limit.into()]).await.map(all)
 }
 
-/// Marks notes as published, and returns how many of them were unpublished. Their events are reassigned next.
+/// Marks queued republications of merges and splits as sent, and returns how many were still unsent. The affected persons'
+/// events are reassigned next.
 pub(crate) async fn mark_notes_published(tx: &mut Tx, ids: Rows) -> Result<u64, Error> {
     let sql = "UPDATE identity_late SET step = 'follow' WHERE step = 'tell' AND id IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[ids.into()]).await
 }
 
-/// Returns the merges that brought each record to its person.
+/// For each source record in a redelivered event, returns the merges since the record's `since` time that moved it to its
+/// current person.
 pub(crate) async fn intervening_merges(tx: &mut Tx, records: &[RetriedRecord<'_>]) -> Result<Vec<InterveningMerge>, Error> {
     let sql = "SELECT r.old_key, value ->> 1, e.turn, e.event_id FROM {rows} CROSS JOIN person_redirect r CROSS JOIN identity_event e \
          WHERE r.new_key = value ->> 0 AND e.other_key = r.old_key \
@@ -526,7 +542,8 @@ pub(crate) async fn intervening_merges(tx: &mut Tx, records: &[RetriedRecord<'_>
     tx.read(sql, &[Arg::rows(records)]).await.map(all)
 }
 
-/// Returns the record marks by which events mention persons, under current or retired keys.
+/// For each (person key, event ID), returns the ID prefixes of the source records through which the event refers to that
+/// person, under their current or retired keys.
 pub(crate) async fn filed_mentions(store: &Store, mentions: &[EventKey<'_>]) -> Result<Vec<FiledEvent>, Error> {
     let sql = "SELECT value ->> 0, e.event_id, e.records FROM {rows} CROSS JOIN person_event e \
          WHERE e.person_key = value ->> 0 AND e.event_id = value ->> 1 \
@@ -535,7 +552,8 @@ pub(crate) async fn filed_mentions(store: &Store, mentions: &[EventKey<'_>]) -> 
     store.read(sql, &[Arg::rows(mentions)]).await.map(all)
 }
 
-/// Returns each key's current target, and whether the event is still filed under the key.
+/// For each (person key, event ID), returns the person's current key after any merge, and whether the event is stored under the
+/// given key, has moved away from it, or never was there.
 pub(crate) async fn key_statuses(store: &Store, mentions: &[EventKey<'_>]) -> Result<Vec<KeyStatus>, Error> {
     let sql = "SELECT value ->> 0, value ->> 1, \
             COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = value ->> 0), value ->> 0), \
@@ -544,8 +562,9 @@ pub(crate) async fn key_statuses(store: &Store, mentions: &[EventKey<'_>]) -> Re
     store.read(sql, &[Arg::rows(mentions)]).await.map(all)
 }
 
-/// Selects the events whose current key was once retired and came back without the event. A receiver that learns of that
-/// merge only now would move the event to a namesake, and no split would move it back.
+/// Returns the (person key, event ID) pairs whose key must not be replaced: the new key was once merged away and split off
+/// again without the event. A receiver that learns of that merge only now would move the event to a namesake, and no split
+/// would move it back.
 pub(crate) async fn unsafe_replacements(store: &Store, replacements: &[KeyReplacement<'_>]) -> Result<Vec<KeyInEvent>, Error> {
     let sql = "SELECT value ->> 0, value ->> 1 FROM {rows} CROSS JOIN identity_event m \
          WHERE m.other_key = value ->> 2 AND COALESCE(m.kind = 'person.merged', FALSE) AND NOT EXISTS ( \
@@ -554,8 +573,8 @@ pub(crate) async fn unsafe_replacements(store: &Store, replacements: &[KeyReplac
     store.read(sql, &[Arg::rows(replacements)]).await.map(all)
 }
 
-/// Selects the events filed under the given keys or under keys that redirect to them, with the records that currently tie
-/// each event to that person.
+/// Returns the events stored under these person keys or under keys merged into them, each with the ID prefixes of the source
+/// records that currently tie it to that person.
 pub(crate) async fn sent_events(store: &Store, keys: Rows) -> Result<Vec<SentEvent>, Error> {
     let sql = "WITH names AS (SELECT value ->> 0 AS p, value ->> 0 AS k FROM {rows} \
             UNION SELECT r.new_key, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) \
@@ -563,8 +582,8 @@ pub(crate) async fn sent_events(store: &Store, keys: Rows) -> Result<Vec<SentEve
     store.read(sql, &[keys.into()]).await.map(all)
 }
 
-/// Returns the events that each split moved. For a split of format 1, returns the events that changed the moved records.
-/// Returns nothing for a split that is published again under the ID of its note.
+/// Returns the events that each person split moved. For a split from database format 1, returns the events that changed the
+/// moved source records. Returns nothing for a republished split, which has the ID of its follow-up task.
 pub(crate) async fn split_events(store: &Store, splits: &[&IdentityEvent]) -> Result<Vec<SplitEvent>, Error> {
     let sql = "SELECT m.change, m.id, value ->> 2 FROM {rows} CROSS JOIN identity_moved m WHERE m.change = value ->> 0 AND m.kind = 'event' \
          UNION SELECT value ->> 0, h.event_id, value ->> 2 FROM {rows} CROSS JOIN source_record s CROSS JOIN said h WHERE s.person_key = value ->> 1 \
@@ -573,7 +592,8 @@ pub(crate) async fn split_events(store: &Store, splits: &[&IdentityEvent]) -> Re
     store.read(sql, &[Arg::rows(splits.iter().map(|split| (&split.id, &split.other_key, &split.person_key)))]).await.map(all)
 }
 
-/// Returns for each ledger chain where the IDs per delivery begin.
+/// Returns, for each hash chain of the audit log, the last row whose deliveries carried the stored event ID. Deliveries after
+/// that row have IDs of their own.
 pub(crate) async fn stored_ids_ends(store: &Store) -> Result<Vec<StoredIdsEnd>, Error> {
     let sql = "SELECT chain, seq FROM stored_ids_until";
     store.read(sql, &[]).await.map(all)

@@ -94,8 +94,8 @@ impl HouseholdCandidates {
     }
 }
 
-/// Selects known family descriptions (rows `s`) and the members of households that share a person with the batch (rows `m`).
-/// `CROSS JOIN` keeps SQLite from starting with the members of all households.
+/// Returns the already stored source family records among `sources`, and all members of the households that contain one of
+/// `members`. `CROSS JOIN` keeps SQLite from starting with the members of all households.
 pub(crate) async fn household_candidates(
     tx: &mut Tx,
     sources: &[&str],
@@ -116,7 +116,7 @@ pub(crate) async fn household_candidates(
     tx.read(sql, &[rows]).await.map(HouseholdCandidates)
 }
 
-/// Returns the households of the given family descriptions.
+/// Returns the household key of each of these source family records. Unknown IDs are omitted.
 pub(crate) async fn filed_families(store: &Store, source_ids: &[String]) -> Result<Vec<FiledFamily>, Error> {
     let sql = "SELECT f.source_id, f.household_key FROM {rows} CROSS JOIN household_source f WHERE f.source_id = value ->> 0";
     store.read(sql, &[Arg::rows(source_ids)]).await.map(all)
@@ -130,7 +130,7 @@ pub(crate) async fn household_keys_of(store: &Store, person: &PersonKey) -> Resu
     store.read(sql, &[person.as_str().into()]).await.map(all)
 }
 
-/// Returns the members of a household, latest description first.
+/// Returns the members of a household as listed by its undeleted source family records, newest record first.
 pub(crate) async fn listed_members(store: &Store, household: &str) -> Result<Vec<ListedMember>, Error> {
     let sql = "SELECT k.household_key, k.division, COALESCE(q.new_key, k.head_key), COALESCE(r.new_key, h.person_key), h.relation, f.system, \
          CASE WHEN f.at <= (SELECT MAX(d.at) FROM household_source d WHERE d.household_key = $1 AND d.deleted = 1) \
@@ -141,8 +141,8 @@ pub(crate) async fn listed_members(store: &Store, household: &str) -> Result<Vec
     store.read(sql, &[household.into()]).await.map(all)
 }
 
-/// Selects a description's division, which only its fact stores. The fact is found through the current or former keys of the
-/// members.
+/// Returns the administrative division of a source family record, which is stored only in the supervision data (`fact`) of its
+/// event. That row is found through the members' current or former person keys.
 pub(crate) async fn family_division(store: &Store, source_id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT f.division FROM (SELECT person_key AS k FROM household_member WHERE source_id = $1 \
             UNION SELECT r.new_key FROM household_member h JOIN person_redirect r ON r.old_key = h.person_key WHERE h.source_id = $1) g \
@@ -151,14 +151,14 @@ pub(crate) async fn family_division(store: &Store, source_id: &str) -> Result<Op
     store.read(sql, &[source_id.into()]).await.map(first)
 }
 
-/// Returns the entries of the given person keys in all family descriptions.
+/// Returns the memberships of these person keys in all source family records, each with its relation and household.
 pub(crate) async fn memberships(tx: &mut Tx, keys: Rows) -> Result<Vec<Membership>, Error> {
     let sql = "SELECT m.person_key, s.event_id, m.source_id, m.relation, s.household_key FROM {rows} \
          CROSS JOIN household_member m CROSS JOIN household_source s WHERE m.person_key = value ->> 0 AND s.source_id = m.source_id";
     tx.read(sql, &[keys.into()]).await.map(all)
 }
 
-/// Selects each source description of a household, its members and the household head. The latest undeleted description comes
+/// Returns the members of each source family record of a household, with the household head. The newest undeleted record comes
 /// first, and a head's relation code sorts before those of relatives.
 pub(crate) async fn described_members(tx: &mut Tx, household: &str) -> Result<Vec<DescribedMember>, Error> {
     let sql = "SELECT s.source_id, COALESCE(r.new_key, m.person_key), COALESCE(q.new_key, h.head_key) FROM household h \
@@ -176,7 +176,7 @@ pub(crate) async fn upsert_households(tx: &mut Tx, households: &[NewHousehold<'_
     execute_rows(tx, sql, households.iter().collect(), &[now.into()]).await
 }
 
-/// Inserts or updates family descriptions, and marks them as not deleted.
+/// Inserts or updates source family records, each with the household it belongs to, and marks them as not deleted.
 pub(crate) async fn upsert_families(tx: &mut Tx, families: &[NewFamily<'_>], now: i64) -> Result<(), Error> {
     let sql = "INSERT INTO household_source (source_id, household_key, system, event_id, at) \
          SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, $2 FROM {rows} WHERE 1 = 1 \
@@ -185,38 +185,38 @@ pub(crate) async fn upsert_families(tx: &mut Tx, families: &[NewFamily<'_>], now
     execute_rows(tx, sql, families.iter().collect(), &[now.into()]).await
 }
 
-/// Marks family descriptions as deleted.
+/// Marks the source family records with these IDs as deleted.
 pub(crate) async fn mark_families_deleted(tx: &mut Tx, source_ids: Rows) -> Result<(), Error> {
     let sql = "UPDATE household_source SET deleted = 1 FROM {rows} WHERE source_id = value ->> 0";
     execute_rows(tx, sql, source_ids, &[]).await
 }
 
-/// Moves family descriptions to another household.
+/// Moves the source family records with these IDs to `household`.
 pub(crate) async fn move_families(tx: &mut Tx, source_ids: Rows, household: &str) -> Result<(), Error> {
     let sql = "UPDATE household_source SET household_key = $2 FROM {rows} WHERE source_id = value ->> 0";
     execute_rows(tx, sql, source_ids, &[household.into()]).await
 }
 
-/// Inserts the members of family descriptions.
+/// Inserts the persons that source family records list as members.
 pub(crate) async fn insert_members(tx: &mut Tx, members: &[NewMember<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO household_member (source_id, person_key, relation) \
          SELECT value ->> 0, value ->> 1, value ->> 2 FROM {rows}";
     execute_rows(tx, sql, members.iter().collect(), &[]).await
 }
 
-/// Deletes all members of family descriptions.
+/// Deletes the member lists of the source family records with these IDs.
 pub(crate) async fn clear_members(tx: &mut Tx, source_ids: Rows) -> Result<(), Error> {
     let sql = "DELETE FROM household_member WHERE source_id IN (SELECT value ->> 0 FROM {rows})";
     execute_rows(tx, sql, source_ids, &[]).await
 }
 
-/// Adds a member to a family description. Idempotent.
+/// Adds a person as a member of the source family record `source_id`. Idempotent.
 pub(crate) async fn add_member(tx: &mut Tx, source_id: &str, person: &str, relation: &str) -> Result<(), Error> {
     let sql = "INSERT INTO household_member (source_id, person_key, relation) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING";
     tx.execute(sql, &[source_id.into(), person.into(), relation.into()]).await.map(drop)
 }
 
-/// Removes a member from a family description.
+/// Removes a person from the members of the source family record `source_id`.
 pub(crate) async fn remove_member(tx: &mut Tx, source_id: &str, person: &str) -> Result<(), Error> {
     let sql = "DELETE FROM household_member WHERE source_id = $1 AND person_key = $2";
     tx.execute(sql, &[source_id.into(), person.into()]).await.map(drop)
@@ -235,7 +235,8 @@ pub(crate) async fn insert_split_household(tx: &mut Tx, original: &str, new: &st
     tx.execute(sql, &[original.into(), new.into(), head.into(), now.into()]).await.map(drop)
 }
 
-/// Merges the household `from` into `into`. The head and division come from the latest description, then all descriptions move.
+/// Merges the household `from` into `into` by moving all its source family records. The head and administrative division come
+/// from whichever household has the newest family record.
 pub(crate) async fn merge_households(tx: &mut Tx, from: &str, into: &str) -> Result<(), Error> {
     let statements = [
         "UPDATE household SET head_key = n.head_key, division = n.division FROM household n \

@@ -96,8 +96,8 @@ pub(crate) enum FoundStatement<'a> {
 }
 
 impl FoundRecords {
-    /// Returns the decision counter at the time of the read. No decision has the number 0, so that default makes the caller
-    /// read everything again.
+    /// Returns the person index's revision (its count of identity decisions) at the time of the read. Returns 0 if it is
+    /// missing, which no decision has, so the caller reads everything again.
     pub(crate) fn revision(&self) -> i64 {
         self.0.iter().find(|row| row.str(0).is_empty()).and_then(|row| row.str(1).parse().ok()).unwrap_or_default()
     }
@@ -120,9 +120,9 @@ impl FoundRecords {
     }
 }
 
-/// Looks up source records, and reads the decision counter in the same statement.
+/// Looks up source records by ID, and reads the person index's revision in the same SQL statement.
 ///
-/// Most records are unchanged and cost one lookup. The stored statement is read only for changed records.
+/// Most records are unchanged and cost one lookup. The stored attributes are read only if they differ from the expected ones.
 pub(crate) async fn look_up_records(reader: Reader<'_>, wanted: &[RecordLookup<'_>]) -> Result<FoundRecords, Error> {
     let sql = "SELECT '' AS reference, CAST(turn AS TEXT) AS person, '' AS remarks, '' AS other FROM identity_turn \
          WHERE name = 'index' UNION ALL \
@@ -142,12 +142,13 @@ pub(crate) enum PersonPart<'a> {
 }
 
 impl StoredPersons {
-    /// Returns the sequence number and key of each person.
+    /// Returns each loaded person's sequence number (position in the in-memory person index) and public key.
     pub(crate) fn persons(&self) -> impl Iterator<Item = (i64, PersonKey)> {
         self.0.iter().filter(|row| row.str(0) == "p").map(|row| (row.int(4), PersonKey::from(row.str(1))))
     }
 
-    /// Returns the statements and ID numbers, each with the sequence number of its person.
+    /// Returns the loaded source record attributes and ID numbers, each with its person's sequence number (position in the
+    /// in-memory person index).
     pub(crate) fn parts(&self) -> impl Iterator<Item = (i64, PersonPart<'_>)> {
         self.0.iter().filter_map(|row| {
             let part = match row.str(0) {
@@ -172,8 +173,8 @@ impl StoredPersons {
     }
 }
 
-/// Selects persons (rows `p`) with their statements (`s`) and ID numbers (`i`), by sequence number. Equal statements of one
-/// system are grouped.
+/// Loads the persons at positions `seqs` of the in-memory person index, with their encrypted source record attributes and ID
+/// numbers. Identical attributes from one source system are grouped.
 pub(crate) async fn person_states(reader: Reader<'_>, seqs: &[u32]) -> Result<StoredPersons, Error> {
     let sql = "WITH known AS (SELECT p.seq, p.person_key FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT)) \
          SELECT 'p' AS what, person_key AS a, '' AS b, '' AS c, seq AS x, CAST(0 AS BIGINT) AS y, \
@@ -186,14 +187,16 @@ pub(crate) async fn person_states(reader: Reader<'_>, seqs: &[u32]) -> Result<St
     reader.read(sql, &[Arg::rows(seqs)]).await.map(StoredPersons)
 }
 
-/// Returns the holders of the given number hashes.
+/// Returns the holder of each of these resident ID number hashes, as a position in the in-memory person index. Numbers without
+/// a holder are omitted.
 pub(crate) async fn holder_seqs(tx: &mut Tx, hashes: Rows) -> Result<Vec<HolderSeq>, Error> {
     let sql = "SELECT i.number_hash, p.seq FROM {rows} CROSS JOIN person_identifier i CROSS JOIN person p \
          WHERE i.number_hash = value ->> 0 AND i.active = 1 AND p.person_key = i.person_key";
     tx.read(sql, &[hashes.into()]).await.map(all)
 }
 
-/// Returns the decision counter and the newest person.
+/// Returns the person index's revision (its count of identity decisions) and the sequence number of the newest person, read
+/// together.
 pub(crate) async fn index_position(store: &Store) -> Result<Option<IndexPosition>, Error> {
     let sql = "SELECT turn, (SELECT COALESCE(MAX(seq), 0) FROM person) FROM identity_turn WHERE name = 'index'";
     store.read(sql, &[]).await.map(first)
@@ -206,7 +209,7 @@ pub(crate) async fn count_records(store: &Store) -> Result<i64, Error> {
     Slices::new(store, sql, &[]).sum().await
 }
 
-/// Runs a query that pages by its first column, and passes each page to `act`.
+/// Runs a query with keyset pagination on its first column, beginning after `start`, and passes each page of rows to `act`.
 async fn scan(store: &Store, sql: &str, start: &str, mut act: impl FnMut(Vec<Row>) -> Result<(), Error>) -> Result<(), Error> {
     let mut after = start.to_owned();
     loop {
@@ -217,7 +220,7 @@ async fn scan(store: &Store, sql: &str, start: &str, mut act: impl FnMut(Vec<Row
     }
 }
 
-/// Like [`scan`], but passes each decoded row to an `act` that cannot fail.
+/// Runs a query with keyset pagination on its first column, and passes each decoded row to `act`.
 async fn scan_each<T: FromRow>(store: &Store, sql: &str, mut act: impl FnMut(T)) -> Result<(), Error> {
     scan(store, sql, "", |rows| {
         all(rows).into_iter().for_each(&mut act);
@@ -226,8 +229,8 @@ async fn scan_each<T: FromRow>(store: &Store, sql: &str, mut act: impl FnMut(T))
     .await
 }
 
-/// Passes the distinct statements of all persons to `act`, page by page. Grouping matters because every bill of a patient is a
-/// record, for years.
+/// Passes every person's distinct sets of encrypted source record attributes to `act`, page by page. Identical sets are
+/// grouped, because every bill of a patient is a source record, for years.
 pub(crate) async fn scan_statements(
     store: &Store,
     mut act: impl FnMut(Vec<CountedStatement>) -> Result<(), Error>,
@@ -240,7 +243,7 @@ pub(crate) async fn scan_statements(
     scan(store, sql, "", |rows| act(all(rows))).await
 }
 
-/// Selects the statements that moved to another person, with their previous person.
+/// Passes to `act` every set of source record attributes that has moved to another person, with its previous person.
 ///
 /// The lower bound is on both tables. PostgreSQL may use a merge join, and would scan an unbounded table from its start for
 /// every page.
@@ -260,21 +263,22 @@ pub(crate) async fn scan_moved_statements(
     }
 }
 
-/// Passes every held ID number to `act`.
+/// Passes the hash of every ID number that a person currently holds to `act`, with its holder and class.
 pub(crate) async fn scan_numbers(store: &Store, act: impl FnMut(ClassifiedNumber)) -> Result<(), Error> {
     let sql = "SELECT i.number_hash, p.seq, i.class FROM person_identifier i \
          JOIN person p ON p.person_key = i.person_key WHERE i.active = 1 AND i.number_hash > $1 ORDER BY i.number_hash LIMIT $2";
     scan_each(store, sql, act).await
 }
 
-/// Passes every redirect to `act`. The bound appears twice, as in [`scan_moved_statements`].
+/// Passes every merged person to `act`, with the person they were merged into. The lower bound is on both tables, so that a
+/// PostgreSQL merge join does not rescan one for every page.
 pub(crate) async fn scan_redirects(store: &Store, act: impl FnMut(RedirectSeqs)) -> Result<(), Error> {
     let sql = "SELECT r.old_key, o.seq, n.seq FROM person_redirect r JOIN person o ON o.person_key = r.old_key \
          JOIN person n ON n.person_key = r.new_key WHERE r.old_key > $1 AND o.person_key > $1 ORDER BY r.old_key LIMIT $2";
     scan_each(store, sql, act).await
 }
 
-/// Passes every name count to `act`.
+/// Passes every name hash to `act`, with the number of source records that have that name.
 pub(crate) async fn scan_name_counts(store: &Store, mut act: impl FnMut(NameCount)) -> Result<(), Error> {
     let sql = "SELECT CAST(n.hash AS TEXT), n.records, n.hash FROM name_count n WHERE n.hash > CAST($1 AS BIGINT) ORDER BY n.hash LIMIT $2";
     scan(store, sql, &i64::MIN.to_string(), |rows| {
@@ -284,14 +288,16 @@ pub(crate) async fn scan_name_counts(store: &Store, mut act: impl FnMut(NameCoun
     .await
 }
 
-/// Selects the persons changed between two decision counters, with the redirect target of those that were retired.
+/// Returns the persons changed in the person index revisions after `after`, up to and including `until`. A merged person comes
+/// with the person they were merged into.
 pub(crate) async fn persons_changed_between(tx: &mut Tx, after: i64, until: i64) -> Result<Vec<ChangedSeq>, Error> {
     let sql = "SELECT p.seq, n.seq FROM person p LEFT JOIN person_redirect r ON r.old_key = p.person_key \
          LEFT JOIN person n ON n.person_key = r.new_key WHERE p.turn > $1 AND p.turn <= $2 ORDER BY p.seq";
     tx.read(sql, &[after.into(), until.into()]).await.map(all)
 }
 
-/// Returns the hashes of the ID numbers that those persons held by mistake and that nobody holds now.
+/// Returns the hashes of the ID numbers that nobody holds now, and that were taken from persons changed in the index revisions
+/// after `after`, up to and including `until`.
 pub(crate) async fn numbers_released_between(tx: &mut Tx, after: i64, until: i64) -> Result<Vec<String>, Error> {
     let sql = "SELECT i.number_hash FROM person p CROSS JOIN person_identifier i \
          WHERE p.turn > $1 AND p.turn <= $2 AND i.person_key = p.person_key AND i.active = 0 \
@@ -299,14 +305,16 @@ pub(crate) async fn numbers_released_between(tx: &mut Tx, after: i64, until: i64
     tx.read(sql, &[after.into(), until.into()]).await.map(all)
 }
 
-/// Returns the statements that moved between two decision counters.
+/// Returns the source record attributes that moved to another person in the index revisions after `after`, up to and including
+/// `until`, each with its previous person.
 pub(crate) async fn statements_moved_between(tx: &mut Tx, after: i64, until: i64) -> Result<Vec<MovedStatement>, Error> {
     let sql = "SELECT m.said_id, t.sealed, p.seq FROM statement_moved m JOIN statement t ON t.said_id = m.said_id \
          JOIN person p ON p.person_key = m.person_key WHERE m.turn > $1 AND m.turn <= $2";
     tx.read(sql, &[after.into(), until.into()]).await.map(all)
 }
 
-/// Returns the name counts that changed between two decision counters.
+/// Returns the counts of source records per name hash that changed in the index revisions after `after`, up to and including
+/// `until`.
 pub(crate) async fn name_counts_changed_between(tx: &mut Tx, after: i64, until: i64) -> Result<Vec<NameCount>, Error> {
     let sql = "SELECT hash, records FROM name_count WHERE turn > $1 AND turn <= $2";
     tx.read(sql, &[after.into(), until.into()]).await.map(all)

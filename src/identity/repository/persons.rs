@@ -137,12 +137,14 @@ impl SearchablePerson {
 
 const SELECT_REVISION: &str = "SELECT turn FROM identity_turn WHERE name = 'index'";
 
-/// Returns the decision counter: the number of decisions so far.
+/// Returns the person index's revision: a counter that every transaction with identity decisions (links, merges or splits)
+/// increments.
 pub(crate) async fn current_revision(store: &Store) -> Result<i64, Error> {
     Ok(first(store.read(SELECT_REVISION, &[]).await?).unwrap_or(0))
 }
 
-/// Takes the decision lock until the transaction ends, waiting for other routers, and returns the decision counter.
+/// Takes the lock that serialises identity decisions until the transaction ends, waiting for other routers. Returns the person
+/// index's current revision.
 pub(crate) async fn lock_decisions(tx: &mut Tx) -> Result<i64, Error> {
     let sql = match tx.backend() {
         Backend::Postgres => "SELECT turn FROM identity_turn WHERE name = 'index' FOR UPDATE",
@@ -152,7 +154,8 @@ pub(crate) async fn lock_decisions(tx: &mut Tx) -> Result<i64, Error> {
     Ok(first(tx.read(sql, &[]).await?).unwrap_or(0))
 }
 
-/// Takes the decision lock and increments the counter, for a decision that will certainly change something.
+/// Takes the lock that serialises identity decisions and increments the person index's revision. Use it for a transaction that
+/// will certainly change something.
 pub(crate) async fn lock_and_increment(tx: &mut Tx) -> Result<(), Error> {
     let sql = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'index'";
     tx.execute(sql, &[]).await.map(drop)
@@ -167,7 +170,8 @@ pub(crate) async fn lock_households(tx: &mut Tx) -> Result<(), Error> {
 const NEXT_RULES_REVISION: &str = "INSERT INTO identity_turn (name, turn) VALUES ('rules', 1) \
      ON CONFLICT (name) DO UPDATE SET turn = identity_turn.turn + 1";
 
-/// Returns the counter of saved supervision results, which rule engines use for optimistic locking.
+/// Returns how many times the results of the supervision (fraud detection) rules have been saved. Rule engines use this counter
+/// for optimistic locking.
 ///
 /// # Errors
 /// The database failed.
@@ -176,7 +180,7 @@ pub async fn rules_revision(store: &Store) -> Result<i64, Error> {
     Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Increments the counter of saved supervision results, and so locks it until commit.
+/// Increments the counter of saved results of the supervision (fraud detection) rules, which also locks it until commit.
 ///
 /// # Errors
 /// The database failed.
@@ -184,7 +188,8 @@ pub async fn increment_rules_revision(tx: &mut Tx) -> Result<(), Error> {
     tx.put(NEXT_RULES_REVISION, Vec::new()).await
 }
 
-/// Increments the counter of saved supervision results if it is still `expected`, and returns whether it was.
+/// Increments the counter of saved results of the supervision (fraud detection) rules if it is still `expected`. Returns false
+/// if another process has saved results in the meantime.
 ///
 /// # Errors
 /// The database failed.
@@ -198,7 +203,7 @@ pub struct UnsupervisedMerge {
     pub new_key: String,
 }
 
-/// Lists up to `limit` merges that supervision has not processed yet.
+/// Lists up to `limit` person merges that the supervision (fraud detection) rules have not processed yet.
 ///
 /// # Errors
 /// The database failed.
@@ -212,7 +217,7 @@ pub async fn unsupervised_merges(store: &Store, limit: i64) -> Result<Vec<Unsupe
         .collect())
 }
 
-/// Marks merges as processed by supervision.
+/// Marks person merges as processed by the supervision (fraud detection) rules.
 ///
 /// # Errors
 /// The database failed.
@@ -222,51 +227,55 @@ pub async fn mark_merges_supervised(tx: &mut Tx, merges: &[UnsupervisedMerge]) -
     Ok(())
 }
 
-/// Returns the check values of the current and the next encryption key. Empty if the database is not migrated yet.
+/// Returns the encrypted test values that verify the current encryption key and, during a rotation, the next one. Empty if the
+/// database is not migrated yet.
 pub(crate) async fn encryption_key_checks(store: &Store) -> Result<Vec<KeyCheck>, Error> {
     let sql = "SELECT sealed, name FROM identity_key_check WHERE name IN ('aes', 'aes-next') ORDER BY name";
     store.read_if_exists("identity_key_check", sql, &[]).await.map(all)
 }
 
-/// Returns the check value of the current encryption key.
+/// Returns the encrypted test value that verifies the current encryption key, or `None` if none is stored yet.
 pub(crate) async fn current_key_check(store: &Store) -> Result<Option<String>, Error> {
     let sql = "SELECT sealed FROM identity_key_check WHERE name = 'aes'";
     store.read(sql, &[]).await.map(first)
 }
 
-/// Returns the key check value with this name.
+/// Returns the stored test value that verifies the cryptographic key `name`, such as `hmac` or `aes`. `None` if none is stored
+/// yet.
 pub(crate) async fn key_check(store: &Store, name: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT sealed FROM identity_key_check WHERE name = $1";
     store.read(sql, &[name.into()]).await.map(first)
 }
 
-/// Stores a key check value, unless one with this name exists.
+/// Stores the test value that verifies the cryptographic key `name`, unless one is already stored.
 pub(crate) async fn insert_key_check(store: &Store, name: &str, value: String) -> Result<(), Error> {
     let sql = "INSERT INTO identity_key_check (name, sealed) SELECT $1, $2 WHERE 1 = 1 ON CONFLICT DO NOTHING";
     store.write(sql, &[name.into(), value.into()]).await.map(drop)
 }
 
-/// Stores the check value of the key that a rotation introduces.
+/// Stores the encrypted test value that verifies the new encryption key of a rotation, replacing any earlier one.
 pub(crate) async fn set_next_key_check(store: &Store, sealed: String) -> Result<(), Error> {
     let sql = "INSERT INTO identity_key_check (name, sealed) VALUES ('aes-next', $1) \
          ON CONFLICT (name) DO UPDATE SET sealed = excluded.sealed";
     store.write(sql, &[sealed.into()]).await.map(drop)
 }
 
-/// Returns the active person who has or had a key.
+/// Returns the current key and sequence number of the person with `key`, following a merge to the surviving person. `None` if
+/// the key is unknown.
 pub(crate) async fn active_person(reader: Reader<'_>, key: &PersonKey) -> Result<Option<PersonSeq>, Error> {
     let sql = "SELECT p.person_key, p.seq FROM person p WHERE p.state = 'active' \
          AND p.person_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
     reader.read(sql, &[key.as_str().into()]).await.map(first)
 }
 
-/// Returns the sequence number of a person.
+/// Returns a person's sequence number, which is their position in the in-memory person index. `None` if the key is unknown.
 pub(crate) async fn person_seq(tx: &mut Tx, key: &PersonKey) -> Result<Option<i64>, Error> {
     let sql = "SELECT seq FROM person WHERE person_key = $1";
     tx.read(sql, &[key.as_str().into()]).await.map(first)
 }
 
-/// Returns the sequence numbers of the given person keys.
+/// Returns the sequence number (position in the in-memory person index) for each of these person keys. Unknown keys are
+/// omitted.
 pub(crate) async fn person_seqs(tx: &mut Tx, keys: Rows) -> Result<Vec<PersonSeq>, Error> {
     let sql = "SELECT p.person_key, p.seq FROM {rows} JOIN person p ON p.person_key = value ->> 0";
     tx.read(sql, &[keys.into()]).await.map(all)
@@ -278,7 +287,8 @@ pub(crate) async fn profile(store: &Store, key: &PersonKey) -> Result<Option<Str
     store.read(sql, &[key.as_str().into()]).await.map(first)
 }
 
-/// Returns the golden records of persons by current or retired keys.
+/// Returns the encrypted golden record for each person key, following a merge to the surviving person. Unknown keys are
+/// omitted.
 pub(crate) async fn profiles(store: &Store, keys: &[&str]) -> Result<Vec<Profile>, Error> {
     let sql = "SELECT value ->> 0, p.profile FROM {rows} LEFT JOIN person_redirect r ON r.old_key = value ->> 0 \
          JOIN person p ON p.person_key = COALESCE(r.new_key, value ->> 0)";
@@ -302,27 +312,30 @@ pub(crate) async fn insert_split_person(tx: &mut Tx, key: &PersonKey, profile: S
     tx.execute(sql, &[key.as_str().into(), profile.into(), now.into()]).await.map(drop)
 }
 
-/// Replaces golden records, and marks their persons as changed by the current decision.
+/// Replaces the encrypted golden records of persons, and stamps the persons with the current index revision so that routers
+/// reload them.
 pub(crate) async fn update_profiles(tx: &mut Tx, persons: &[NewProfile<'_>]) -> Result<(), Error> {
     let sql = "UPDATE person SET version = version + 1, profile = value ->> 1, \
          turn = (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE person_key = value ->> 0";
     execute_rows(tx, sql, persons.iter().collect(), &[]).await
 }
 
-/// Marks two persons as changed by the current decision, so that routers reload them.
+/// Stamps two persons with the current revision of the person index, so that routers reload them.
 pub(crate) async fn touch_persons(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Error> {
     let sql = "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') WHERE person_key IN ($1, $2)";
     tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map(drop)
 }
 
-/// Bumps the revision of the retired keys of both sides, because their redirects may have changed.
+/// After a split into `kept` and `new`, stamps all persons who were merged into either with the current index revision, so that
+/// routers reload which of the two they now redirect to.
 pub(crate) async fn touch_retired_keys(tx: &mut Tx, kept: &str, new: &str) -> Result<(), Error> {
     let sql = "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') \
          WHERE person_key IN (SELECT old_key FROM person_redirect WHERE new_key = $1 OR new_key = $2)";
     tx.execute(sql, &[kept.into(), new.into()]).await.map(drop)
 }
 
-/// Redirects the retired keys of merges, and the keys that led to them, and marks the retired persons as merged.
+/// For each merge, marks the old person as merged and redirects their key to the surviving person. Keys that redirected to the
+/// old person are repointed too.
 pub(crate) async fn retire_keys(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
     let statements = [
         "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE new_key = value ->> 'old'",
@@ -337,51 +350,51 @@ pub(crate) async fn retire_keys(tx: &mut Tx, merges: &[Retirement<'_>]) -> Resul
     Ok(())
 }
 
-/// Deletes the redirect of a retired key and makes its person active again.
+/// Brings back a person key that a merge had retired: deletes its redirect and makes its person active again.
 pub(crate) async fn revive_key(tx: &mut Tx, key: &str) -> Result<(), Error> {
     tx.execute("DELETE FROM person_redirect WHERE old_key = $1", &[key.into()]).await?;
     tx.execute("UPDATE person SET state = 'active', version = version + 1 WHERE person_key = $1", &[key.into()]).await.map(drop)
 }
 
-/// Makes retired keys redirect to `new`.
+/// Makes these person keys, which earlier merges retired, redirect to the person `new`.
 pub(crate) async fn repoint_redirects(tx: &mut Tx, retired: &[&str], new: &PersonKey) -> Result<(), Error> {
     let sql = "UPDATE person_redirect SET new_key = value ->> 'new' FROM {rows} WHERE old_key = value ->> 'old'";
     let rows = retired.iter().map(|old| json!({"old": old, "new": new})).collect();
     execute_json_rows(tx, sql, rows, "old", &[]).await
 }
 
-/// Returns the key that a retired key redirects to.
+/// Returns the key of the person into whom `key` was merged, or `None` if it is not a merged person's key.
 pub(crate) async fn redirect_target(store: &Store, key: &PersonKey) -> Result<Option<PersonKey>, Error> {
     let sql = "SELECT new_key FROM person_redirect WHERE old_key = $1";
     store.read(sql, &[key.as_str().into()]).await.map(first)
 }
 
-/// Returns all redirects of the person who has or had a key.
+/// Returns an (old key, current key) redirect for everyone who was merged into the person who has or had `key`.
 pub(crate) async fn redirects_of_person(store: &Store, key: &str) -> Result<Vec<Redirect>, Error> {
     let sql = "SELECT old_key, new_key FROM person_redirect \
          WHERE new_key = COALESCE((SELECT new_key FROM person_redirect WHERE old_key = $1), $1)";
     store.read(sql, &[key.into()]).await.map(all)
 }
 
-/// Returns the redirects to either of two current keys.
+/// Returns an (old key, current key) redirect for everyone who was merged into person `one` or `other`.
 pub(crate) async fn redirects_to_pair(tx: &mut Tx, one: &str, other: &str) -> Result<Vec<Redirect>, Error> {
     let sql = "SELECT old_key, new_key FROM person_redirect WHERE new_key IN ($1, $2)";
     tx.read(sql, &[one.into(), other.into()]).await.map(all)
 }
 
-/// Returns the keys that redirect to a current key, oldest merge first.
+/// Returns the keys of the persons who were merged into `key`, with the time of each merge, oldest merge first.
 pub(crate) async fn former_keys(store: &Store, key: &PersonKey) -> Result<Vec<FormerKey>, Error> {
     let sql = "SELECT old_key, at FROM person_redirect WHERE new_key = $1 ORDER BY at, old_key";
     store.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Returns the keys that redirect to a current key, in no particular order.
+/// Returns the keys of the persons who were merged into `key`, in no particular order.
 pub(crate) async fn retired_keys(store: &Store, key: &PersonKey) -> Result<Vec<String>, Error> {
     let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1";
     store.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Returns the keys that redirect to either of two current keys.
+/// Returns the keys of the persons who were merged into `one` or `other`.
 pub(crate) async fn retired_keys_of_pair(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<Vec<String>, Error> {
     let sql = "SELECT old_key FROM person_redirect WHERE new_key = $1 OR new_key = $2";
     tx.read(sql, &[one.as_str().into(), other.as_str().into()]).await.map(all)
@@ -393,7 +406,8 @@ pub(crate) async fn keys_retired_since(tx: &mut Tx, key: &PersonKey, at: i64) ->
     tx.read(sql, &[key.as_str().into(), at.into()]).await.map(all)
 }
 
-/// Selects a person's retired keys, oldest first, because the oldest key of a side is revived.
+/// Returns the keys of the persons who were merged into `key`, oldest person first, because a split brings back the oldest key
+/// that fits.
 pub(crate) async fn retired_keys_by_age(tx: &mut Tx, key: &PersonKey) -> Result<Vec<RetiredKeyUse>, Error> {
     let sql = "SELECT r.old_key, r.at, \
          (SELECT COUNT(*) FROM source_record s WHERE s.person_key = $1 AND s.first_key = r.old_key) \
@@ -401,27 +415,28 @@ pub(crate) async fn retired_keys_by_age(tx: &mut Tx, key: &PersonKey) -> Result<
     tx.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Selects a key and all retired keys of its person.
+/// Returns `key` and the keys of everyone who was merged into the person who has or had it.
 pub(crate) async fn key_with_retired_keys(tx: &mut Tx, key: &str) -> Result<Vec<String>, Error> {
     let sql = "SELECT $1 UNION SELECT old_key FROM person_redirect \
          WHERE new_key = COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = $1), $1)";
     tx.read(sql, &[key.into()]).await.map(all)
 }
 
-/// Returns the holder of an ID number.
+/// Returns the key of the person who holds the resident ID number with this hash, or `None` if nobody does.
 pub(crate) async fn number_holder(store: &Store, hash: &str) -> Result<Option<PersonKey>, Error> {
     let sql = "SELECT person_key FROM person_identifier WHERE number_hash = $1 AND active = 1";
     store.read(sql, &[hash.into()]).await.map(first)
 }
 
-/// Returns the sequence number of the holder of an ID number.
+/// Returns the holder of the resident ID number with this hash, as a position in the in-memory person index. `None` if nobody
+/// holds it.
 pub(crate) async fn number_holder_seq(reader: Reader<'_>, hash: &str) -> Result<Option<i64>, Error> {
     let sql = "SELECT p.seq FROM person_identifier i JOIN person p ON p.person_key = i.person_key \
          WHERE i.number_hash = $1 AND i.active = 1";
     reader.read(sql, &[hash.into()]).await.map(first)
 }
 
-/// Returns the holders of the given ID numbers.
+/// Returns the key of the person who holds each of these ID number hashes. Numbers without a holder are omitted.
 pub(crate) async fn number_holders(tx: &mut Tx, hashes: &[&str]) -> Result<Vec<NumberHolder>, Error> {
     let sql = "SELECT i.number_hash, i.person_key FROM {rows} JOIN person_identifier i ON i.number_hash = value ->> 'h' AND i.active = 1";
     let rows: Value = hashes.iter().map(|hash| json!({"h": hash})).collect();
@@ -437,7 +452,8 @@ pub struct HolderWithProfile {
     pub profile: String,
 }
 
-/// Finds the persons who hold the active ID numbers with these hashes.
+/// Returns the current person key and encrypted golden record of the holder of each of these ID number hashes. Numbers without
+/// a holder are omitted.
 ///
 /// # Errors
 /// The database failed.
@@ -453,8 +469,8 @@ pub async fn holders_with_profiles(store: &Store, hashes: &[&str]) -> Result<Vec
         .collect())
 }
 
-/// Returns the other encrypted ID numbers of the persons who hold these numbers, each with its index in `hashes`. Also returns
-/// an empty number for the few persons whose records may have a number ending in 000.
+/// For the holders of these ID number hashes, returns their other ID numbers as (index in `hashes`, encrypted number). An empty
+/// string instead of a number flags the few holders whose records may have a number ending in 000.
 ///
 /// # Errors
 /// The database failed.
@@ -468,7 +484,8 @@ pub async fn other_numbers_of_holders(store: &Store, hashes: &[String]) -> Resul
     Ok(rows.iter().map(|row| (usize::try_from(row.int(0)).unwrap_or_default(), row.text(1))).collect())
 }
 
-/// Returns the active encrypted ID numbers of a person, following a merge.
+/// Returns the encrypted ID numbers that a person currently holds. If `person_key` was merged, returns those of the surviving
+/// person.
 ///
 /// # Errors
 /// The database failed.
@@ -478,27 +495,27 @@ pub async fn active_numbers_after_merge(store: &Store, person_key: &str) -> Resu
     Ok(store.read(sql, &[person_key.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the given number hashes that have a holder.
+/// Returns the ID number hashes in `hashes` that some person currently holds.
 pub(crate) async fn held_hashes(store: &Store, hashes: Rows) -> Result<Vec<String>, Error> {
     let sql =
         "SELECT i.number_hash FROM {rows} CROSS JOIN person_identifier i WHERE i.number_hash = value ->> 0 AND i.active = 1";
     store.read(sql, &[hashes.into()]).await.map(all)
 }
 
-/// Returns the ID numbers of a person, oldest first.
+/// Returns the encrypted ID numbers that a person currently holds, oldest first.
 pub(crate) async fn held_numbers(store: &Store, key: &PersonKey) -> Result<Vec<HeldNumber>, Error> {
     let sql = "SELECT number, class, since FROM person_identifier WHERE person_key = $1 AND active = 1 \
          ORDER BY since, class, number_hash";
     store.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Returns where each ID number of a person came from.
+/// Returns the hash of each ID number that a person holds, with the event that first reported it and the time.
 pub(crate) async fn number_origins(tx: &mut Tx, key: &PersonKey) -> Result<Vec<NumberOrigin>, Error> {
     let sql = "SELECT number_hash, event_id, since FROM person_identifier WHERE person_key = $1 AND COALESCE(active = 1, FALSE)";
     tx.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Inserts the new ID numbers of a batch, and skips those that have a holder.
+/// Stores new ID numbers with the persons who hold them, and skips numbers that already have a holder.
 pub(crate) async fn insert_numbers(tx: &mut Tx, numbers: &[NewNumber<'_>], now: i64) -> Result<(), Error> {
     let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
          SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, 1, value ->> 4, $2 FROM {rows} \
@@ -506,7 +523,7 @@ pub(crate) async fn insert_numbers(tx: &mut Tx, numbers: &[NewNumber<'_>], now: 
     execute_rows(tx, sql, numbers.iter().collect(), &[now.into()]).await
 }
 
-/// Inserts ID numbers that are known to have no holder.
+/// Stores new ID numbers with the persons who hold them. The caller must have checked that none already has a holder.
 pub(crate) async fn insert_unheld_numbers(tx: &mut Tx, numbers: &[NewNumber<'_>], now: i64) -> Result<(), Error> {
     let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
          SELECT value ->> 'h', value ->> 'k', value ->> 'n', value ->> 'c', 1, value ->> 'e', $2 FROM {rows}";
@@ -521,13 +538,13 @@ pub(crate) async fn transfer_numbers(tx: &mut Tx, transfers: &[NumberTransfer<'_
     execute_rows(tx, sql, transfers.iter().collect(), &[]).await
 }
 
-/// Gives the ID numbers of retired keys to the surviving persons.
+/// For each merge, moves the merged person's ID numbers to the surviving person.
 pub(crate) async fn merge_numbers(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
     let sql = "UPDATE person_identifier SET person_key = value ->> 'new' FROM {rows} WHERE person_key = value ->> 'old'";
     execute_merges(tx, sql, merges).await
 }
 
-/// Gives an ID number to a person by a reviewer's decision.
+/// Moves the ID number with this hash to person `to`, and marks it as assigned by a reviewer.
 pub(crate) async fn award_number(tx: &mut Tx, hash: &str, to: &PersonKey) -> Result<(), Error> {
     let sql = "UPDATE person_identifier SET person_key = $2, awarded = 1 WHERE number_hash = $1 AND active = 1";
     tx.execute(sql, &[hash.into(), to.as_str().into()]).await.map(drop)
@@ -546,20 +563,21 @@ pub(crate) async fn keep_awarded(tx: &mut Tx, hash: &str, holder: &PersonKey) ->
     tx.execute(sql, &[hash.into(), holder.as_str().into()]).await.map(drop)
 }
 
-/// Gives an ID number back to a person, with its earlier `awarded` flag.
+/// Moves the ID number with this hash back to person `to` when a merge is reversed. `awarded` is 1 if a reviewer had assigned
+/// the number, otherwise 0.
 pub(crate) async fn restore_number(tx: &mut Tx, hash: &str, to: &PersonKey, awarded: i64) -> Result<(), Error> {
     let sql = "UPDATE person_identifier SET person_key = $2, awarded = $3 WHERE number_hash = $1 AND active = 1";
     tx.execute(sql, &[hash.into(), to.as_str().into(), awarded.into()]).await.map(drop)
 }
 
-/// Deactivates an ID number, if this person holds it.
+/// Takes the ID number with this hash away from `holder`, so that nobody holds it. Does nothing if it is not theirs.
 pub(crate) async fn release_number(tx: &mut Tx, hash: &str, holder: &PersonKey) -> Result<(), Error> {
     let sql = "UPDATE person_identifier SET active = 0 WHERE number_hash = $1 AND person_key = $2 AND active = 1";
     tx.execute(sql, &[hash.into(), holder.as_str().into()]).await.map(drop)
 }
 
-/// Selects the claimants of the given numbers. A person who holds another number is excluded, even if no record gives it any
-/// more.
+/// Returns the persons whose source records contain one of these ID numbers ending in 000, given as hashes. A person who holds
+/// another resident ID number is excluded, even if no record contains it any more.
 pub(crate) async fn zero_number_claimants(store: &Store, hashes: Rows) -> Result<Vec<ZeroNumberClaimant>, Error> {
     let sql = "SELECT u.number_hash, p.person_key, p.profile FROM {rows} CROSS JOIN person_uncut u CROSS JOIN person p \
          WHERE u.number_hash = value ->> 0 AND p.person_key = u.person_key AND p.state = 'active' AND NOT EXISTS \
@@ -567,14 +585,16 @@ pub(crate) async fn zero_number_claimants(store: &Store, hashes: Rows) -> Result
     store.read(sql, &[hashes.into()]).await.map(all)
 }
 
-/// Stores each person's claim to an ID number that ends in 000.
+/// Stores for each person the hash of their ID number ending in 000, for lookups. Nobody holds such a number exclusively,
+/// because a spreadsheet may have truncated it.
 pub(crate) async fn upsert_zero_number_claims(tx: &mut Tx, claims: &[ZeroNumberClaim<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO person_uncut (person_key, number_hash) SELECT value ->> 0, value ->> 1 FROM {rows} \
          WHERE 1 = 1 ON CONFLICT (person_key) DO UPDATE SET number_hash = excluded.number_hash";
     execute_rows(tx, sql, claims.iter().collect(), &[]).await
 }
 
-/// Returns those of the given sequence numbers whose person has no row in `person_uncut`.
+/// Returns the sequence numbers in `seqs` whose person has no stored lookup row (`person_uncut`) for an ID number ending
+/// in 000.
 pub(crate) async fn persons_without_zero_number_claim(store: &Store, seqs: Rows) -> Result<Vec<i64>, Error> {
     let sql = "SELECT p.seq FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT) \
          WHERE NOT EXISTS (SELECT 1 FROM person_uncut u WHERE u.person_key = p.person_key)";
@@ -587,14 +607,15 @@ pub(crate) async fn search_cursor(store: &Store) -> Result<Option<SearchCursor>,
     store.read(sql, &[]).await.map(first)
 }
 
-/// Moves the cursor of the name search index.
+/// Stores how far the name search index is current: `revision` and `key` identify the last changed person that it has
+/// processed.
 pub(crate) async fn set_search_cursor(tx: &mut Tx, revision: i64, key: &str) -> Result<(), Error> {
     let sql = "UPDATE person_find_mark SET turn = $1, person_key = $2 WHERE name = 'last'";
     tx.execute(sql, &[revision.into(), key.into()]).await.map(drop)
 }
 
-/// Selects the next changed persons. The cursor is passed as parameters, because with a join PostgreSQL sorts all persons at
-/// each step.
+/// Returns up to `limit` persons changed after the cursor (`revision`, `key`), in that order, to update the name search index.
+/// The cursor is passed as parameters, because with a join PostgreSQL sorts all persons at each step.
 pub(crate) async fn persons_changed_after(
     store: &Store,
     revision: i64,
@@ -605,14 +626,14 @@ pub(crate) async fn persons_changed_after(
     store.read(sql, &[revision.into(), key.into(), limit.into()]).await.map(all)
 }
 
-/// Returns the persons with this hash in the name search index, with their golden records.
+/// Returns up to `limit` persons who are listed under `hash` in the name search index, with their encrypted golden records.
 pub(crate) async fn profiles_by_name_hash(store: &Store, hash: &str, limit: i64) -> Result<Vec<SearchablePerson>, Error> {
     let sql = "SELECT p.person_key, p.profile, p.state FROM person_find f CROSS JOIN person p \
          WHERE f.hash = $1 AND p.person_key = f.person_key LIMIT $2";
     store.read(sql, &[hash.into(), limit.into()]).await.map(all)
 }
 
-/// Returns the keys with this hash in the name search index, in order.
+/// Returns the keys of up to `limit` persons who are listed under `hash` in the name search index, sorted by key.
 pub(crate) async fn keys_by_name_hash(store: &Store, hash: &str, limit: i64) -> Result<Vec<PersonKey>, Error> {
     let sql = "SELECT person_key FROM person_find WHERE hash = $1 ORDER BY person_key LIMIT $2";
     store.read(sql, &[hash.into(), limit.into()]).await.map(all)
@@ -631,7 +652,7 @@ pub async fn has_hmac_check(store: &Store) -> Result<bool, Error> {
     Ok(!store.read_if_exists("identity_key_check", sql, &[]).await?.is_empty())
 }
 
-/// Returns whether a person has this key.
+/// Returns whether `key` is the public identifier of a stored person, including a person who has since been merged.
 ///
 /// # Errors
 /// The database failed.

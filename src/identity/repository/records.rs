@@ -205,7 +205,8 @@ pub(crate) struct RecordRemarks<'a> {
     pub remarks: String,
 }
 
-/// Returns the source records of the mentions. Follows redirects, because the person may have been merged since the lookup.
+/// Returns the source record behind each mention of a person in an event, found by person key and record ID prefix. Follows
+/// merges, because the person may have been merged since the lookup.
 pub(crate) async fn mentioned_records(tx: &mut Tx, mentions: &[MentionLookup<'_>]) -> Result<Vec<MentionedRecord>, Error> {
     let sql = "SELECT CAST(value ->> 2 AS BIGINT), s.reference_id, s.person_key, s.remarks, w.said_id, w.sealed \
          FROM {rows} CROSS JOIN source_record s CROSS JOIN statement w \
@@ -214,7 +215,7 @@ pub(crate) async fn mentioned_records(tx: &mut Tx, mentions: &[MentionLookup<'_>
     tx.read(sql, &[Arg::rows(mentions)]).await.map(all)
 }
 
-/// Returns the person of every record in a dry run's database, whose references are positions in a file.
+/// Returns the person that each record was linked to in a dry run's temporary database, in the order of the input file.
 pub(crate) async fn dry_run_persons(store: &Store) -> Result<Vec<PersonKey>, Error> {
     let sql = "SELECT person_key FROM source_record ORDER BY CAST(reference AS BIGINT)";
     store.read(sql, &[]).await.map(all)
@@ -235,14 +236,14 @@ pub(crate) async fn record_versions(store: &Store, key: &PersonKey) -> Result<Ve
     store.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Selects the statement history of a person's records, oldest first.
+/// Returns every version of the encrypted attributes of a person's source records, with the event that caused it, oldest first.
 pub(crate) async fn statement_history(tx: &mut Tx, key: &PersonKey) -> Result<Vec<HistoryEntry>, Error> {
     let sql = "SELECT h.reference_id, h.event_id, h.at, t.said_id, t.sealed FROM source_record s CROSS JOIN said h \
          CROSS JOIN statement t WHERE s.person_key = $1 AND h.reference_id = s.reference_id AND t.said_id = h.said_id ORDER BY h.at";
     tx.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Returns those source records of a person that have a statement.
+/// Returns a person's source records with their current encrypted attributes. Records without stored attributes are omitted.
 pub(crate) async fn stated_records(tx: &mut Tx, key: &PersonKey) -> Result<Vec<StatedRecord>, Error> {
     let sql = "SELECT s.reference_id, t.said_id, t.sealed, s.remarks FROM source_record s \
          JOIN statement t ON t.said_id = s.said_id WHERE s.person_key = $1";
@@ -266,7 +267,8 @@ pub(crate) async fn records_to_rebuild(tx: &mut Tx, persons: &[&PersonKey]) -> R
     tx.read(sql, &[Arg::from(&rows)]).await.map(all)
 }
 
-/// Selects a person's record that makes a given statement, and the event in which it last started to.
+/// Returns the oldest source record of person `key` whose current attributes have the ID `statement_id`, with the event that
+/// last set those attributes. `None` if there is no such record.
 pub(crate) async fn record_by_statement(tx: &mut Tx, key: &PersonKey, statement_id: &str) -> Result<Option<ClaimRecord>, Error> {
     let sql = "SELECT s.reference_id, s.system, COALESCE((SELECT h.event_id FROM said h \
          WHERE h.reference_id = s.reference_id AND h.said_id = s.said_id ORDER BY h.at DESC LIMIT 1), s.event_id), s.said_id \
@@ -274,7 +276,7 @@ pub(crate) async fn record_by_statement(tx: &mut Tx, key: &PersonKey, statement_
     tx.read(sql, &[key.as_str().into(), statement_id.into()]).await.map(first)
 }
 
-/// Returns the person of a source record.
+/// Returns the key of the person that a source record is linked to, or `None` if the record is unknown.
 pub(crate) async fn record_owner(tx: &mut Tx, record_id: &str) -> Result<Option<PersonKey>, Error> {
     let sql = "SELECT person_key FROM source_record WHERE reference_id = $1";
     tx.read(sql, &[record_id.into()]).await.map(first)
@@ -299,20 +301,22 @@ pub(crate) async fn record_updates_of_pair(tx: &mut Tx, one: &str, other: &str) 
     tx.read(sql, &[one.into(), other.into()]).await.map(all)
 }
 
-/// Selects one event per person, because a merge must name the event that caused it.
+/// Returns, for each of these person keys, one event that linked a source record to the person. It is needed because a merge
+/// must name the event that caused it.
 pub(crate) async fn linking_events(tx: &mut Tx, keys: Rows) -> Result<Vec<LinkingEvent>, Error> {
     let sql = "SELECT s.person_key, MIN(s.event_id) FROM {rows} CROSS JOIN source_record s WHERE s.person_key = value ->> 0 \
          GROUP BY s.person_key";
     tx.read(sql, &[keys.into()]).await.map(all)
 }
 
-/// Returns an encrypted statement by ID.
+/// Returns the encrypted person attributes (a statement) stored under this ID, or `None` if it is unknown.
 pub(crate) async fn sealed_statement(reader: Reader<'_>, id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT sealed FROM statement WHERE said_id = $1";
     reader.read(sql, &[id.into()]).await.map(first)
 }
 
-/// Returns a statement under review together with its source record.
+/// Returns the encrypted attributes `statement_id`, which await review, together with the source record `record_id` that they
+/// would update. The result has at most one row.
 pub(crate) async fn pending_statements(
     store: &Store,
     statement_id: &str,
@@ -323,7 +327,8 @@ pub(crate) async fn pending_statements(
     store.read(sql, &[statement_id.into(), record_id.into()]).await.map(all)
 }
 
-/// Returns the statements about the holders of the given ID numbers.
+/// Returns the encrypted attributes of all source records of the persons who hold these ID numbers, each with the number's
+/// index in `hashes`.
 pub(crate) async fn holder_statements(store: &Store, hashes: &[String]) -> Result<Vec<HolderStatement>, Error> {
     let sql = "SELECT CAST(value ->> 1 AS BIGINT), said.sealed FROM {rows} \
          CROSS JOIN person_identifier a CROSS JOIN source_record s CROSS JOIN statement said \
@@ -331,19 +336,21 @@ pub(crate) async fn holder_statements(store: &Store, hashes: &[String]) -> Resul
     store.read(sql, &[Arg::rows(hashes.iter().zip(0_i64..))]).await.map(all)
 }
 
-/// Returns the surnames that were seen with the given ID numbers.
+/// Returns the hashed surnames that source records have used with each of these ID number hashes.
 pub(crate) async fn number_surnames(tx: &mut Tx, hashes: &[String]) -> Result<Vec<NumberSurname>, Error> {
     let sql = "SELECT g.number_hash, g.surname FROM {rows} CROSS JOIN number_giver g WHERE g.number_hash = value ->> 0";
     tx.read(sql, &[Arg::rows(hashes)]).await.map(all)
 }
 
-/// Stores surnames that were seen with ID numbers. Idempotent.
+/// Stores hashed surnames that source records used with ID numbers, to detect numbers that many unrelated persons share.
+/// Idempotent.
 pub(crate) async fn insert_surnames(tx: &mut Tx, surnames: &[NewSurname<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO number_giver (number_hash, surname) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
     execute_rows(tx, sql, surnames.iter().collect(), &[]).await
 }
 
-/// Adds to the number of records with each name hash. Hash 0 counts all records.
+/// Adds `counts` (name hash to number of new source records) to the stored name frequencies. Hash 0 holds the total over all
+/// names.
 pub(crate) async fn add_name_counts(tx: &mut Tx, counts: &BTreeMap<i64, i64>) -> Result<(), Error> {
     let sql = "INSERT INTO name_count (hash, records, turn) \
          SELECT CAST(value ->> 0 AS BIGINT), CAST(value ->> 1 AS BIGINT), (SELECT turn FROM identity_turn WHERE name = 'index') \
@@ -352,7 +359,7 @@ pub(crate) async fn add_name_counts(tx: &mut Tx, counts: &BTreeMap<i64, i64>) ->
     execute_rows(tx, sql, counts.iter().collect(), &[]).await
 }
 
-/// Stores statements. Idempotent.
+/// Stores encrypted sets of person attributes (statements) under their IDs. Idempotent.
 pub(crate) async fn insert_statements(tx: &mut Tx, statements: &[NewStatement<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO statement (said_id, sealed) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
          ON CONFLICT DO NOTHING";
@@ -368,53 +375,56 @@ pub(crate) async fn insert_records(tx: &mut Tx, links: &[RecordLink<'_>], now: i
     execute_rows(tx, sql, links.iter().collect(), &[now.into()]).await
 }
 
-/// Updates the person, statement and remarks of known source records.
+/// Updates the linked person, current attributes and identity warnings of already stored source records.
 pub(crate) async fn update_records(tx: &mut Tx, links: &[RecordLink<'_>], now: i64) -> Result<(), Error> {
     let sql = "UPDATE source_record SET person_key = value ->> 3, said_id = value ->> 6, said_at = $2, \
          remarks = value ->> 7 FROM {rows} WHERE reference_id = value ->> 0";
     execute_rows(tx, sql, links.iter().collect(), &[now.into()]).await
 }
 
-/// Appends to the history of source records. Idempotent.
+/// Appends versions of person attributes to the history of their source records. Idempotent.
 pub(crate) async fn insert_history(tx: &mut Tx, entries: &[NewHistoryEntry<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO said (reference_id, said_id, event_id, at) SELECT value ->> 0, value ->> 1, value ->> 2, \
          CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE 1 = 1 ON CONFLICT DO NOTHING";
     execute_rows(tx, sql, entries.iter().collect(), &[]).await
 }
 
-/// Pins records, so that the index never moves them automatically.
+/// Pins the source records that have the given person and attributes, so that automatic matching never moves them to another
+/// person.
 pub(crate) async fn pin_statements(tx: &mut Tx, statements: &[PersonStatement<'_>]) -> Result<(), Error> {
     let sql = "UPDATE source_record SET pinned = 1 FROM {rows} WHERE person_key = value ->> 0 AND said_id = value ->> 1";
     execute_rows(tx, sql, statements.iter().collect(), &[]).await
 }
 
-/// Pins all records of two persons.
+/// Pins all source records of two persons, so that automatic matching never moves them to another person.
 pub(crate) async fn pin_records_of_pair(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Error> {
     let sql = "UPDATE source_record SET pinned = 1 WHERE person_key IN ($1, $2) AND pinned = 0";
     tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map(drop)
 }
 
-/// Replaces the remark `replaced` on records, and keeps their other remarks.
+/// On the source records that each of `remarks` selects, removes the identity warning `replaced` and adds the new warning, if
+/// any. Other warnings are kept.
 pub(crate) async fn set_number_remarks(tx: &mut Tx, remarks: &[NumberRemark<'_>], replaced: &str) -> Result<(), Error> {
     let sql = "UPDATE source_record SET remarks = TRIM(REPLACE(REPLACE(remarks, $2, '') || ' ' || (value ->> 2), '  ', ' ')) \
          FROM {rows} WHERE person_key = value ->> 0 AND said_id = value ->> 1";
     execute_rows(tx, sql, remarks.iter().collect(), &[replaced.into()]).await
 }
 
-/// Replaces all remarks of records.
+/// Overwrites the identity warnings (remarks) of each of these source records.
 pub(crate) async fn set_remarks(tx: &mut Tx, records: &[RecordRemarks<'_>]) -> Result<(), Error> {
     let sql = "UPDATE source_record SET remarks = value ->> 'm' FROM {rows} WHERE reference_id = value ->> 'r'";
     let rows = records.iter().map(|record| json!({"r": record.record_id, "m": record.remarks})).collect();
     execute_json_rows(tx, sql, rows, "r", &[]).await
 }
 
-/// Gives the source records of retired keys to the surviving persons.
+/// For each merge, moves the merged person's source records to the surviving person.
 pub(crate) async fn merge_records(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
     let sql = "UPDATE source_record SET person_key = value ->> 'new' FROM {rows} WHERE person_key = value ->> 'old'";
     execute_merges(tx, sql, merges).await
 }
 
-/// Moves the records that make each statement to another person, and remembers their previous person.
+/// For each move, relinks the source records of person `from` that have the given attributes to person `to`, and logs the
+/// previous person for the in-memory index.
 pub(crate) async fn move_statements(tx: &mut Tx, moves: &[StatementMove<'_>]) -> Result<(), Error> {
     let statements = [
         "UPDATE source_record SET person_key = value ->> 'new' FROM {rows} WHERE person_key = value ->> 'old' AND said_id = value ->> 'i'",
@@ -435,8 +445,8 @@ pub(crate) async fn move_records(tx: &mut Tx, ids: &[&str], to: &PersonKey) -> R
     tx.execute(sql, &[Arg::from(&rows), to.as_str().into()]).await.map(drop)
 }
 
-/// Makes a statement a record's current one and appends it to the history. Does nothing if the statement was in effect at or
-/// before `since` and the record has been updated from then on.
+/// Makes the attributes in `entry` a source record's current ones, clears its warnings and appends to its history. Does nothing
+/// if they already are current, or were in effect at or before `since` and the record has been updated from then on.
 pub(crate) async fn adopt_statement(tx: &mut Tx, entry: &NewHistoryEntry<'_>, since: i64) -> Result<(), Error> {
     let args = |last: Arg| [entry.record_id.into(), entry.statement_id.into(), entry.at.into(), last];
     let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \
@@ -448,7 +458,8 @@ pub(crate) async fn adopt_statement(tx: &mut Tx, entry: &NewHistoryEntry<'_>, si
     Ok(())
 }
 
-/// Reverts a record to the statement it had before a review answer at time `at` accepted `statement`.
+/// Reverts a source record to the attributes it had before a review answer at time `at` accepted the attributes with ID
+/// `statement`, and removes that version from its history.
 pub(crate) async fn revert_statement(tx: &mut Tx, record: &str, statement: &str, at: i64) -> Result<(), Error> {
     let args = [Arg::from(record), Arg::from(statement), Arg::Int(at)];
     let restore = "UPDATE source_record SET said_id = COALESCE((SELECT h.said_id FROM said h \

@@ -180,7 +180,8 @@ pub(crate) struct ReviewFilter<'a> {
     pub limit: i64,
 }
 
-/// Takes the first matching tasks in the filter's order, and returns those with the most at stake. Postponed tasks come last.
+/// Takes the first `filter.candidates` matching identity review tasks in the filter's order, and returns up to `filter.limit`
+/// of them. Tasks that affect more benefits, payments and cases come first, and postponed tasks last.
 pub(crate) async fn ranked_reviews(store: &Store, filter: &ReviewFilter<'_>) -> Result<Vec<RankedReview>, Error> {
     let order = match filter.order {
         ReviewOrder::HighestScore => "postponed_at, tenths DESC, opened_at",
@@ -201,7 +202,8 @@ pub(crate) async fn review(reader: Reader<'_>, id: &str) -> Result<Option<Ranked
     reader.read(&sql, &[id.into()]).await.map(first)
 }
 
-/// Returns the open tasks in which a record contradicts this person, who is its own.
+/// Returns the open review tasks that concern only person `key`, because one of their own source records contradicts them. Each
+/// comes with the encrypted attributes under review.
 pub(crate) async fn open_reviews_about_one(tx: &mut Tx, key: &PersonKey) -> Result<Vec<ReviewWithStatement>, Error> {
     let sql = format!(
         "SELECT {COLUMNS}, CAST(0 AS BIGINT), (SELECT t.sealed FROM statement t WHERE t.said_id = review_item.said_id) \
@@ -210,7 +212,7 @@ pub(crate) async fn open_reviews_about_one(tx: &mut Tx, key: &PersonKey) -> Resu
     tx.read(&sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Selects the open review tasks that involve the given persons.
+/// Returns the open identity review tasks that involve any of these person keys.
 pub(crate) async fn open_tasks(reader: Reader<'_>, keys: Rows) -> Result<Vec<OpenTask>, Error> {
     let sql = "SELECT r.id, r.reason, r.person_key, r.other_key, r.fields FROM {rows} CROSS JOIN review_item r \
          WHERE r.person_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE) \
@@ -225,8 +227,9 @@ pub(crate) async fn open_task_ids(store: &Store, key: &PersonKey) -> Result<Vec<
     store.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Returns the open tasks that an answer to task `id` may settle: itself, and its persons' unscored tasks with this reason. A
-/// scored task is about two persons, so it depends on its record only while that is the first person's only record.
+/// Returns the open review tasks that an answer to task `id` may settle: itself, and its persons' tasks with this reason that
+/// have no match score. A task with a score compares two persons, so it is returned only while its source record is the first
+/// person's only one.
 pub(crate) async fn related_tasks(store: &Store, id: &str, reason: &str) -> Result<Vec<RelatedTask>, Error> {
     let sql = "SELECT r.id, r.event_id, f.sealed, w.sealed, r.reason, r.fields, r.reference_id, f.said_id \
          FROM review_item a CROSS JOIN review_item r CROSS JOIN statement w CROSS JOIN source_record s CROSS JOIN statement f \
@@ -246,8 +249,8 @@ pub(crate) async fn past_tasks(tx: &mut Tx, keys: &[String]) -> Result<Vec<PastT
     tx.read(sql, &[Arg::rows(keys)]).await.map(all)
 }
 
-/// Selects the records of both sides of an open task. Also selects the merges and splits between them, because an undo
-/// restores the same records.
+/// Returns the source records of both persons of an open review task, to detect concurrent changes. Also returns the merges and
+/// splits between them, because an undo restores the same records. Empty if the task is closed.
 pub(crate) async fn shown_items(reader: Reader<'_>, task_id: &str) -> Result<Vec<ShownItem>, Error> {
     let sql = "SELECT r.said_id, s.person_key, s.reference_id FROM review_item r CROSS JOIN source_record s \
          WHERE r.id = $1 AND COALESCE(r.state = 'open', FALSE) AND s.person_key IN (r.person_key, r.other_key) \
@@ -257,11 +260,11 @@ pub(crate) async fn shown_items(reader: Reader<'_>, task_id: &str) -> Result<Vec
     reader.read(sql, &[task_id.into()]).await.map(all)
 }
 
-/// Selects the given tasks whose two persons a reviewer marked as different, under any of their keys. Only the number's owner
-/// is then in question. A task reopened by an undo counts as it did before the merge.
+/// Returns the IDs in `task_ids` of the review tasks whose two persons a reviewer marked as different, under any of their keys.
+/// Only the ID number's owner is then in question. A task reopened by an undo counts as it did before the merge.
 ///
-/// Each pair of keys uses a counting subquery, because PostgreSQL turns `EXISTS` into a join of every decision with every
-/// task. The sides are `MATERIALIZED`, or SQLite rescans the input rows for each.
+/// Each pair of keys uses a counting subquery, because PostgreSQL turns `EXISTS` into a join of every decision with every task.
+/// The sides are `MATERIALIZED`, or SQLite rescans the input rows for each.
 pub(crate) async fn tasks_marked_different(store: &Store, task_ids: Rows) -> Result<Vec<String>, Error> {
     let sql = "WITH doubt AS MATERIALIZED (SELECT r.id, r.opened_at, r.person_key, r.other_key \
          FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0), \
@@ -274,8 +277,8 @@ pub(crate) async fn tasks_marked_different(store: &Store, task_ids: Rows) -> Res
     store.read(sql, &[task_ids.into()]).await.map(all)
 }
 
-/// Returns the given persons who have more than `max` open tasks. It is one query, because PostgreSQL would otherwise scan all
-/// tasks once per person.
+/// Returns the person keys in `keys` that have more than `max` open review tasks. It is one query, because PostgreSQL would
+/// otherwise scan all tasks once per person.
 pub(crate) async fn persons_with_many_tasks(store: &Store, keys: Rows, max: i64) -> Result<Vec<String>, Error> {
     let sql = "SELECT k FROM (SELECT r.person_key AS k FROM {rows} CROSS JOIN review_item r \
          WHERE r.person_key = value ->> 0 AND COALESCE(r.closed_at = 0, FALSE) \
@@ -284,7 +287,8 @@ pub(crate) async fn persons_with_many_tasks(store: &Store, keys: Rows, max: i64)
     store.read(sql, &[keys.into(), max.into()]).await.map(all)
 }
 
-/// Returns the persons who have or had a review task with this reason together with the given person.
+/// Returns the other person of every open or closed review task that involves person `key` and was opened for `reason`, with
+/// the task's decision.
 pub(crate) async fn reviewed_with(tx: &mut Tx, key: &PersonKey, reason: &str) -> Result<Vec<ReviewedPerson>, Error> {
     let sql = "SELECT COALESCE(d.new_key, q.person_key), 'first', q.decision FROM review_item q \
          LEFT JOIN person_redirect d ON d.old_key = q.person_key \
@@ -295,7 +299,8 @@ pub(crate) async fn reviewed_with(tx: &mut Tx, key: &PersonKey, reason: &str) ->
     tx.read(sql, &[key.as_str().into(), reason.into()]).await.map(all)
 }
 
-/// Returns the sequence numbers of `holder`, and of the persons without an ID number who had a task with this reason about them.
+/// Returns `holder` and the persons who hold no ID number and have or had a review task against `holder` for `reason`, as
+/// positions in the in-memory person index.
 pub(crate) async fn disputant_seqs(tx: &mut Tx, holder: &PersonKey, reason: &str) -> Result<Vec<i64>, Error> {
     let sql = "SELECT seq FROM person WHERE person_key IN (SELECT $1 UNION SELECT COALESCE(d.new_key, q.person_key) FROM review_item q \
          LEFT JOIN person_redirect d ON d.old_key = q.person_key \
@@ -304,13 +309,14 @@ pub(crate) async fn disputant_seqs(tx: &mut Tx, holder: &PersonKey, reason: &str
     tx.read(sql, &[holder.as_str().into(), reason.into()]).await.map(all)
 }
 
-/// Returns the given task IDs that a reviewer rejected.
+/// Returns the IDs in `ids` of the review tasks that a reviewer rejected.
 pub(crate) async fn rejected_task_ids(tx: &mut Tx, ids: Rows) -> Result<Vec<String>, Error> {
     let sql = "SELECT r.id FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0 AND r.decision = 'rejected'";
     tx.read(sql, &[ids.into()]).await.map(all)
 }
 
-/// Returns the statements that reviewers ruled out for these records:
+/// For source records that changed their ID number, returns the encrypted versions of their attributes that reviewers have
+/// ruled out:
 ///
 /// - those of rejected tasks about a new ID number, because format 1 gave such tasks different IDs
 /// - a record's earlier statements, if a reviewer corrected an ID number of its person
@@ -325,7 +331,8 @@ pub(crate) async fn rejected_statements(tx: &mut Tx, changes: &[NumberChange<'_>
     tx.read(&format!("{rejected} UNION {corrected}"), &[Arg::rows(changes)]).await.map(all)
 }
 
-/// Selects the opposite person of each task that a merge took from a key and that a reviewer answered without merging.
+/// Returns the persons whom reviewers declared different from the person absorbed by `merge`: the other person of each review
+/// task that the merge took over and that was answered without merging.
 pub(crate) async fn persons_rejected_during_merge(tx: &mut Tx, merge: &str) -> Result<Vec<PersonKey>, Error> {
     let sql = "SELECT CASE WHEN m.kind = 'person' THEN q.other_key ELSE q.person_key END FROM identity_moved m \
          CROSS JOIN review_item q WHERE m.change = $1 AND m.kind IN ('person', 'other') AND q.id = m.id \
@@ -353,32 +360,34 @@ pub(crate) async fn insert_reviews(tx: &mut Tx, reviews: &[NewReview], now: i64)
     execute_json_rows(tx, sql, reviews.iter().map(row).collect(), "id", &[now.into()]).await
 }
 
-/// Closes a task with a reviewer's decision.
+/// Closes an identity review task, storing the reviewer's decision and note.
 pub(crate) async fn close_review(tx: &mut Tx, id: &str, decision: &str, note: &str, now: i64) -> Result<(), Error> {
     let sql = "UPDATE review_item SET state = 'closed', decision = $2, note = $3, closed_at = $4 WHERE id = $1";
     tx.execute(sql, &[id.into(), decision.into(), note.into(), now.into()]).await.map(drop)
 }
 
-/// Moves a task to the end of the queue.
+/// Moves an identity review task to the end of the queue, and stores the reviewer's note.
 pub(crate) async fn postpone_review(tx: &mut Tx, id: &str, now: i64, note: &str) -> Result<(), Error> {
     let sql = "UPDATE review_item SET postponed_at = $2, note = $3 WHERE id = $1";
     tx.execute(sql, &[id.into(), now.into(), note.into()]).await.map(drop)
 }
 
-/// Sets the two persons of a task.
+/// Sets the two persons that an identity review task compares.
 pub(crate) async fn set_review_persons(tx: &mut Tx, id: &str, person: &PersonKey, other: &PersonKey) -> Result<(), Error> {
     let sql = "UPDATE review_item SET person_key = $2, other_key = $3 WHERE id = $1";
     tx.execute(sql, &[id.into(), person.as_str().into(), other.as_str().into()]).await.map(drop)
 }
 
-/// Closes the given tasks. Postponed tasks are left to the reviewer who postponed them.
+/// Closes these review tasks automatically with the decision `parted` (the two persons are different). Postponed tasks are left
+/// to the reviewer who postponed them.
 pub(crate) async fn close_tasks_as_parted(tx: &mut Tx, ids: Rows, now: i64) -> Result<(), Error> {
     let sql = "UPDATE review_item SET state = 'closed', decision = 'parted', closed_at = $2 FROM {rows} \
          WHERE review_item.id = value ->> 0 AND postponed_at = 0";
     tx.execute(sql, &[ids.into(), now.into()]).await.map(drop)
 }
 
-/// Closes the open tasks with this reason between two persons. Postponed tasks are left to the reviewer who postponed them.
+/// Closes the open review tasks for `reason` between two persons with the decision `parted` (they are different). Postponed
+/// tasks are left to the reviewer who postponed them.
 pub(crate) async fn close_pair_as_parted(
     tx: &mut Tx,
     one: &PersonKey,
@@ -392,7 +401,8 @@ pub(crate) async fn close_pair_as_parted(
     tx.execute(sql, &[one.as_str().into(), other.as_str().into(), reason.into(), now.into()]).await.map(drop)
 }
 
-/// Closes the open tasks with this reason between two persons that were opened at or after `since`.
+/// Closes the open review tasks for `reason` between two persons with the decision `joined` (they were merged). Only tasks
+/// opened at or after `since` are closed.
 pub(crate) async fn close_pair_as_joined(
     tx: &mut Tx,
     one: &PersonKey,
@@ -407,10 +417,10 @@ pub(crate) async fn close_pair_as_joined(
     tx.execute(sql, &[one.as_str().into(), other.as_str().into(), reason.into(), since.into(), now.into()]).await.map(drop)
 }
 
-/// Closes the task that a correction raised because someone of another name holds the new number. While it is open, the death
-/// of one person counts for the other.
+/// When an ID number correction is undone, closes the review task that it had opened because someone with another name holds
+/// the new number. While that task is open, the death of one person counts for the other.
 ///
-/// Returns the other person of each closed task.
+/// Returns the key of the other person of each closed task.
 pub(crate) async fn close_claim_review(
     tx: &mut Tx,
     person: &PersonKey,
@@ -428,7 +438,8 @@ pub(crate) async fn close_claim_review(
     .map(all)
 }
 
-/// Reopens the task of a correction that made a split but no merge, provided its record still has the reviewed statement.
+/// Reopens the review task whose ID number correction caused `split` but no merge, provided its source record belongs to
+/// `person` and still has the reviewed attributes. Returns the reopened tasks.
 pub(crate) async fn reopen_correction(tx: &mut Tx, split: &Change, person: &PersonKey) -> Result<Vec<ReopenedTask>, Error> {
     let sql = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0, person_key = $5, other_key = $5 \
          WHERE person_key IN ($1, $2) AND other_key = person_key AND decision = 'corrected' AND event_id = $3 AND closed_at >= $4 \
@@ -448,7 +459,7 @@ pub(crate) async fn reopen_correction(tx: &mut Tx, split: &Change, person: &Pers
     .map(all)
 }
 
-/// Gives the open tasks of retired keys to the surviving persons.
+/// For each merge, replaces the merged person's key with the surviving person's in all open review tasks.
 pub(crate) async fn merge_review_sides(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
     let statements = [
         "UPDATE review_item SET person_key = value ->> 'new' FROM {rows} \
@@ -462,7 +473,8 @@ pub(crate) async fn merge_review_sides(tx: &mut Tx, merges: &[Retirement<'_>]) -
     Ok(())
 }
 
-/// Closes the review tasks that merges have answered. It scans all tasks of a surviving person, so pass one merge per survivor.
+/// Closes the review tasks that person merges have made pointless, because both sides are now one person. It scans all tasks of
+/// a surviving person, so pass one merge per survivor.
 pub(crate) async fn close_joined_reviews(tx: &mut Tx, merges: &[Retirement<'_>]) -> Result<(), Error> {
     let sql = "UPDATE review_item SET state = 'closed', decision = 'joined', closed_at = CAST(value ->> 'at' AS BIGINT) FROM {rows} \
          WHERE COALESCE(state = 'open', FALSE) AND person_key = value ->> 'new' AND other_key = value ->> 'new' \
@@ -470,9 +482,10 @@ pub(crate) async fn close_joined_reviews(tx: &mut Tx, merges: &[Retirement<'_>])
     execute_json_rows(tx, sql, merges.iter().map(Retirement::json).collect(), "new", &[]).await
 }
 
-/// Gives the revived key its side of all tasks that its merge had taken over.
+/// When `merge` is undone, puts the person key `revived` back into all review tasks in which the merge had replaced it.
 ///
-/// It then resolves both keys through redirects, because the side that kept its key may since have been merged into an older one.
+/// It then updates both keys of those tasks to the current ones, because the other person may since have been merged into an
+/// older one.
 pub(crate) async fn undo_review_sides(tx: &mut Tx, merge: &str, revived: &PersonKey) -> Result<(), Error> {
     let person = "UPDATE review_item SET person_key = $2 WHERE id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = 'person')";
     let other = "UPDATE review_item SET other_key = $2 WHERE id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind = 'other')";
@@ -486,8 +499,8 @@ pub(crate) async fn undo_review_sides(tx: &mut Tx, merge: &str, revived: &Person
     tx.execute(resolve, &args[..1]).await.map(drop)
 }
 
-/// Reopens the tasks that were answered with the merge. An answer that assigned an ID number to one of two persons merged
-/// nobody and stays.
+/// Reopens the review tasks whose answer caused the merge with this ID, and returns them. An answer that assigned an ID number
+/// to one of two persons merged nobody and stays.
 pub(crate) async fn reopen_answered_tasks(tx: &mut Tx, merge: &str) -> Result<Vec<ReopenedTask>, Error> {
     let sql = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0 \
          WHERE (decision = 'accepted' OR decision = 'corrected' AND reason <> 'number-held-by-other-name') \
@@ -496,7 +509,7 @@ pub(crate) async fn reopen_answered_tasks(tx: &mut Tx, merge: &str) -> Result<Ve
     tx.read(sql, &[merge.into()]).await.map(all)
 }
 
-/// Reopens the tasks that a merge at time `at` closed automatically.
+/// Reopens the review tasks that `merge`, made at time `at`, had closed automatically.
 pub(crate) async fn reopen_auto_closed(tx: &mut Tx, merge: &str, at: i64) -> Result<(), Error> {
     let sql = "UPDATE review_item SET state = 'open', decision = '', closed_at = 0 \
          WHERE decision = 'joined' AND closed_at = $2 AND person_key <> other_key \
@@ -504,14 +517,15 @@ pub(crate) async fn reopen_auto_closed(tx: &mut Tx, merge: &str, at: i64) -> Res
     tx.execute(sql, &[merge.into(), at.into()]).await.map(drop)
 }
 
-/// Marks the tasks that a merge at time `at` closed automatically as rejected.
+/// Changes the decision to `rejected` on the review tasks that `merge`, made at time `at`, had closed automatically.
 pub(crate) async fn reject_auto_closed(tx: &mut Tx, merge: &str, at: i64) -> Result<(), Error> {
     let sql = "UPDATE review_item SET decision = 'rejected' WHERE decision = 'joined' AND closed_at = $2 \
          AND id IN (SELECT m.id FROM identity_moved m WHERE m.change = $1 AND m.kind <> 'record')";
     tx.execute(sql, &[merge.into(), at.into()]).await.map(drop)
 }
 
-/// Moves open tasks to the person who now owns their record. Both sides move if the record contradicts its own person.
+/// After a split, moves open review tasks from person `kept` to `new` if `new` now owns their source record. Both sides of a
+/// task move if it concerns only one person.
 ///
 /// Otherwise accepting a task would merge a person it was never about.
 pub(crate) async fn move_tasks_with_records(tx: &mut Tx, kept: &str, new: &str) -> Result<(), Error> {
@@ -523,9 +537,10 @@ pub(crate) async fn move_tasks_with_records(tx: &mut Tx, kept: &str, new: &str) 
     tx.execute(sql, &[kept.into(), new.into()]).await.map(drop)
 }
 
-/// Gives a key revived by a split back its side of the open review tasks that its merge had taken over.
+/// After a split brings back the person key `revived`, puts it back in place of `kept` in the open review tasks in which
+/// `merge` had replaced it.
 ///
-/// Tasks about a single person are excluded, because they move with their record. So are the sides of a third person who
+/// Tasks about a single person are excluded, because they move with their source record. So are the sides of a third person who
 /// stays: a side that came with an earlier merge, or one without which the task's record would belong to neither person.
 pub(crate) async fn restore_review_sides(tx: &mut Tx, merge: &str, kept: &str, revived: &str) -> Result<(), Error> {
     for (side, opposite) in [("person", "other"), ("other", "person")] {
@@ -548,8 +563,8 @@ fn pair() -> String {
     format!("((one_key IN {NAMES} AND other_key IN {OTHER_NAMES}) OR (one_key IN {OTHER_NAMES} AND other_key IN {NAMES}))")
 }
 
-/// Selects the pairs marked as different, under any key of the given persons, and returns their current keys. A pair is found
-/// through its first key.
+/// Returns the pairs of persons marked as different, by their current keys. A pair is found if its first key is a current or
+/// retired key of one of the persons in `keys`.
 pub(crate) async fn cannot_links(tx: &mut Tx, keys: Rows) -> Result<Vec<CannotLink>, Error> {
     let sql = "SELECT n.p, COALESCE((SELECT d.new_key FROM person_redirect d WHERE d.old_key = l.other_key), l.other_key) \
          FROM (SELECT value ->> 0 AS p, value ->> 0 AS k FROM {rows} \
@@ -574,7 +589,8 @@ pub(crate) async fn cannot_link_reasons(tx: &mut Tx, one: &PersonKey, other: &Pe
     tx.read(&sql, &[one.as_str().into(), other.as_str().into()]).await.map(all)
 }
 
-/// Returns the reason of a manual "different persons" mark that a merge lifted at or before `at`.
+/// Returns the reason of a manual "different persons" mark between two persons that a merge overrode at or before `at`, or
+/// `None` if there was none.
 pub(crate) async fn overruled_reason(tx: &mut Tx, one: &PersonKey, other: &PersonKey, at: i64) -> Result<Option<String>, Error> {
     let sql = format!(
         "SELECT reason FROM cannot_link WHERE lifted_at BETWEEN 1 AND $3 AND reason IN ('review', 'split') AND {}",
@@ -583,7 +599,8 @@ pub(crate) async fn overruled_reason(tx: &mut Tx, one: &PersonKey, other: &Perso
     tx.read(&sql, &[one.as_str().into(), other.as_str().into(), at.into()]).await.map(first)
 }
 
-/// Returns the reasons of the manual marks between two persons, except the mark between the two keys of `split`.
+/// Returns the reasons of the manual "different persons" marks between two persons, except the mark between the two keys of
+/// `split`.
 pub(crate) async fn other_manual_marks(
     tx: &mut Tx,
     one: &PersonKey,
@@ -603,7 +620,7 @@ pub(crate) async fn other_manual_marks(
     .map(all)
 }
 
-/// Marks two keys as different persons. `one` must sort before `other`.
+/// Marks two persons as different, so that they are never merged automatically. The key `one` must sort before `other`.
 pub(crate) async fn upsert_cannot_link(
     tx: &mut Tx,
     one: &PersonKey,
@@ -616,7 +633,7 @@ pub(crate) async fn upsert_cannot_link(
     tx.execute(sql, &[one.as_str().into(), other.as_str().into(), reason.into(), now.into()]).await.map(drop)
 }
 
-/// Lifts the marks between two persons, under any of their keys.
+/// Cancels the "different persons" marks between two persons, under any of their current or retired keys.
 pub(crate) async fn lift_cannot_links(tx: &mut Tx, one: &PersonKey, other: &PersonKey, now: i64) -> Result<(), Error> {
     let sql = format!("UPDATE cannot_link SET lifted_at = $3 WHERE lifted_at = 0 AND {}", pair());
     tx.execute(&sql, &[one.as_str().into(), other.as_str().into(), now.into()]).await.map(drop)
@@ -631,7 +648,7 @@ pub struct UnassignedReview {
     pub event_id: String,
 }
 
-/// Returns the next `limit` review tasks after the ID `after` that have no division yet.
+/// Returns the next `limit` identity review tasks after the ID `after` that are not yet assigned to an administrative division.
 ///
 /// # Errors
 /// The database failed.
@@ -657,7 +674,7 @@ pub async fn assign_review_divisions(
     store.write(sql, &[Arg::rows(rows)]).await.map(drop)
 }
 
-/// Counts the open review tasks by division.
+/// Counts the open identity review tasks by administrative division code.
 ///
 /// # Errors
 /// The database failed.
@@ -673,7 +690,8 @@ pub struct ReviewsOfDay {
     pub count: i64,
 }
 
-/// Counts a division's open review tasks by the day, in China time, on which they were opened.
+/// Counts the open identity review tasks of an administrative division (a code prefix) by the day, in China time, on which they
+/// were opened.
 ///
 /// # Errors
 /// The database failed.

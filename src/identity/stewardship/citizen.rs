@@ -105,7 +105,8 @@ pub struct Delivery {
 }
 
 impl StewardshipService {
-    /// Loads the report for a citizen, by a current or a retired person key.
+    /// Builds the report of everything that the hub holds about a citizen and who received it. `key` may be a person key that a
+    /// merge retired. Personal values are masked unless `plain` is set.
     ///
     /// # Errors
     /// The person is unknown, or the database failed.
@@ -118,7 +119,8 @@ impl StewardshipService {
         Ok(citizen)
     }
 
-    /// Fills in agreements and deliveries, from the ledger.
+    /// Adds to a citizen's report the deliveries of their data and the sharing agreements that allowed them, read from the
+    /// audit log.
     async fn fill_disclosures(&self, citizen: &mut CitizenReport) -> Result<(), Error> {
         let keys = citizen.former_keys.iter().chain([&citizen.person_key]).map(PersonKey::as_str);
         let mut rows: Vec<LedgerRow> = line::of_persons(&self.store, keys).await?.into_iter().map(|(_, row)| row).collect();

@@ -77,8 +77,8 @@ impl StewardshipService {
         Ok(undone)
     }
 
-    /// Returns the reason that the ledger records for a manual merge or split, which also names its author. Returns `None`
-    /// for an automatic change.
+    /// Returns the operator's reason for a manual merge or split from the audit log. The reason also names its author. Returns
+    /// `None` for an automatic change.
     ///
     /// # Errors
     /// The database failed.
@@ -94,7 +94,8 @@ impl StewardshipService {
         Ok(bodies.into_iter().find(about).and_then(|body| Some(body["reason"].as_str()?.to_owned())))
     }
 
-    /// Records a reviewer's answer to a review task and applies it.
+    /// Applies a reviewer's answer to an identity review task, for example by merging its two persons, and writes it to the
+    /// audit log in the same transaction.
     ///
     /// # Errors
     /// The reason is empty, or [`StoreIndex::answer`] failed.
@@ -102,7 +103,8 @@ impl StewardshipService {
         Box::pin(self.answer_despite(id, answer, reason, false)).await
     }
 
-    /// Answers a review task. With `despite`, the answer may merge two persons that a reviewer marked as different.
+    /// Applies a reviewer's answer to an identity review task and writes it to the audit log. With `despite`, the answer may
+    /// merge two persons that a reviewer marked as different.
     ///
     /// # Errors
     /// See [`Self::answer`].
@@ -151,10 +153,11 @@ impl StewardshipService {
         Box::pin(self.find_obsolete(&waiting)).await.ok()?.remove(id)
     }
 
-    /// Finds the obsolete tasks among those that an answer to `id` could settle.
+    /// Returns the obsolete review tasks, by ID, among those that an answer to task `id` could settle. A task is obsolete if
+    /// its source record has since been deleted or changed.
     ///
-    /// Only an answer about a changed ID number depends on the current records and settles other tasks. Other answers skip
-    /// the archive read.
+    /// Only an answer about a changed ID number depends on the current records and settles other tasks. For other answers the
+    /// result is empty, which saves the archive read.
     async fn stale(&self, id: &str) -> Result<BTreeMap<String, ObsoleteReason>, db::Error> {
         let waiting = self.index.related_open_reviews(id).await?;
         let is_renumbering = waiting.iter().any(|one| one.id == id && one.is_renumbering);
@@ -219,7 +222,8 @@ fn split(result: &SplitResult, reason: &str) -> Value {
         "reason": redact_numbers(reason)})
 }
 
-/// Derives the ID of a manual decision, in the format of an event ID.
+/// Derives a new ID for a manual merge, split or undo, in the format of an event ID. `what` names the action, and `about` holds
+/// the person keys or change ID concerned.
 fn decision_id(what: &str, about: &[&str]) -> String {
     let content = ContentHash::of(&json!(about));
     EventId::derive(&SYSTEM.into(), what, &about.join(" "), &content, clock::millis()).as_str().to_owned()

@@ -45,8 +45,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Returns the subscriptions that are entitled to person keys.
 pub type Entitled = dyn Fn() -> db::Pending<'static, Vec<SubscriptionId>> + Send + Sync;
 
-/// Polls the outbox and publishes notifications until cancelled. `entitled` is called for each pass, because another process
-/// may have newer agreements.
+/// Polls the outbox and notifies receivers of person merges and splits until cancelled. `entitled` returns the subscriptions
+/// that may receive person identifiers. It is called for each pass, because another process may have newer agreements.
 pub fn run(
     bus: Arc<dyn Bus>,
     store: Store,
@@ -73,7 +73,8 @@ pub fn run(
     })
 }
 
-/// Returns whether any notification is waiting to be published.
+/// Returns whether a person merge or split is still waiting to be published, or to be applied to events that were stored
+/// concurrently.
 ///
 /// # Errors
 /// The database failed.
@@ -81,7 +82,8 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
     repository::has_pending_changes(store).await
 }
 
-/// Publishes the oldest outbox events, only to the given subscriptions. Returns the number of deliveries.
+/// Publishes the oldest person merges and splits in the outbox to those of `subscriptions` that were sent the affected person
+/// key. Returns the number of deliveries.
 ///
 /// # Errors
 /// The database or the bus failed, or another router published the events first. Events that were not marked as published are
@@ -114,10 +116,11 @@ pub async fn publish_pending(
     reassigned.map(|()| notifications.iter().map(|(_, receivers)| receivers.len()).sum())
 }
 
-/// Builds the delivery messages in publishing order.
+/// Builds one bus message per merge or split and receiver, in publishing order.
 ///
-/// A receiver's next message about a key is sent only after the previous one is confirmed. Otherwise a broker could reject a
-/// merge and store the split that undoes it. All messages share one ordering key, because all are retried if one fails.
+/// A receiver's next message about a person key is sent only after the previous one is confirmed. Otherwise a broker could
+/// reject a merge and store the split that undoes it. All messages share one ordering key, because all are retried if one
+/// fails.
 fn deliveries(bus: &dyn Bus, notifications: &[(IdentityEvent, Receivers)], holders: &KeyHolders) -> Vec<Ordered> {
     let (mut rounds, mut batch) = (Rounds::on(bus, notifications.len()), Vec::new());
     for (event, receivers) in notifications {
@@ -129,8 +132,8 @@ fn deliveries(bus: &dyn Bus, notifications: &[(IdentityEvent, Receivers)], holde
     batch
 }
 
-/// Returns the events to publish, and the IDs of late-record notes that need no event because their merge is published in
-/// this pass.
+/// Returns the merges and splits to publish or republish next, oldest first. Also returns the IDs of queued republications that
+/// are unnecessary, because the original is published in this pass.
 async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> {
     let mut late = repository::republications(store, MAX_EVENTS_PER_PASS).await?;
     let mut outbox = repository::unpublished_events(store, MAX_EVENTS_PER_PASS).await?;
@@ -154,7 +157,8 @@ fn moment(at: i64) -> OffsetDateTime {
     clock::in_china(OffsetDateTime::from_unix_timestamp_nanos(i128::from(at) * 1_000_000).unwrap_or(OffsetDateTime::UNIX_EPOCH))
 }
 
-/// Builds the notification payload for one receiver. For a split, it lists only the events that this receiver was sent.
+/// Builds the JSON payload that notifies one receiver of a person merge or split. For a split, it lists only the moved events
+/// that this receiver was sent.
 fn record(event: &IdentityEvent, sent: &SentEvents, holders: &KeyHolders) -> Value {
     match event.kind.as_str() {
         "person.split" => {
@@ -181,7 +185,8 @@ fn message(event: &IdentityEvent, receiver: &str, sent: &SentEvents, holders: &K
     Message::delivery(&subscription, &delivery, &copy)
 }
 
-/// Wraps a merge or split in an event of the person index. The event's IDs are the same for every receiver.
+/// Builds the CloudEvent for a person merge or split, with `record` as its payload. The event's IDs are the same for every
+/// receiver.
 fn key_change_event(event: &IdentityEvent, record: Value) -> Event {
     let id = EventId::derive(&SYSTEM.into(), "person", &event.id, &ContentHash::of(&Value::Null), event.at);
     Event {
@@ -196,7 +201,8 @@ fn key_change_event(event: &IdentityEvent, record: Value) -> Event {
     }
 }
 
-/// Marks the outbox events as published and updates the reconciliation counts and the ledger, in one transaction.
+/// Marks merges and splits as published in the outbox, and updates the reconciliation counts and the audit log, in one
+/// transaction. `redundant` lists queued republications that needed no message. Fails if another router published them first.
 async fn mark_published(
     store: &Store,
     chain: &mut Chain,

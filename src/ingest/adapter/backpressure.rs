@@ -21,8 +21,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct Backpressure(Arc<Mutex<()>>);
 
 impl Backpressure {
-    /// Waits until a load may read its next batch, or until the wait times out. `backlog` returns the number of records on the
-    /// bus.
+    /// Delays a bulk load's next batch until the bus backlog is small enough. Returns anyway after `MAX_WAIT`, not counting the
+    /// wait behind other loads. `backlog` returns the number of records on the bus.
     pub(super) async fn wait_for_capacity<F: Future<Output = u64>>(&self, backlog: impl Fn() -> F) {
         let _guard = self.0.lock().await;
         let has_capacity = async {

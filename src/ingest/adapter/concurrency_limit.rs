@@ -35,7 +35,8 @@ impl Default for BatchLimiter {
 }
 
 impl BatchLimiter {
-    /// Creates the limiter. The read size is the router's `batch` size, clamped to the range that sources read efficiently.
+    /// Creates the limit on how many sources process a batch at once. The rows per read are the router's `batch` size, clamped
+    /// to the range that sources read efficiently.
     pub fn with_batch_size(batch: usize) -> Self {
         let permits = Semaphore::new(1 + resources::cores(MAX_CORES));
         Self { permits: Arc::new(permits), rows: batch.clamp(256, 8_192), backpressure: Backpressure::default() }
@@ -45,8 +46,8 @@ impl BatchLimiter {
         self.permits.acquire().await.ok()
     }
 
-    /// Acquires a permit and then runs the read, so that no batch waits in memory. A read slower than [`MAX_READ_HOLD`] gives up
-    /// the permit and returns without it.
+    /// Acquires a concurrency permit and then runs a source read, so that no batch waits in memory. Returns the read's result
+    /// and the permit. A read slower than [`MAX_READ_HOLD`] releases the permit and returns `None` in its place.
     pub(super) async fn read_with_permit<T>(&self, reading: impl Future<Output = T>) -> (T, BatchPermit<'_>) {
         let (mut reading, permit) = (pin!(reading), self.acquire().await);
         if let Ok(read) = tokio::time::timeout(MAX_READ_HOLD, &mut reading).await {

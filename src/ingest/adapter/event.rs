@@ -23,20 +23,23 @@ pub struct EventMaker {
 }
 
 impl EventMaker {
-    /// Creates a builder whose ids have no prefix. `hash` masks keys that contain ID numbers and derives partition keys.
+    /// Creates an event builder for a source system, with plain hashes as event IDs. `hash` masks record keys that contain
+    /// resident ID numbers and derives partition keys.
     pub fn new(system: System, hash: KeyedHash) -> Self {
         let source = format!("/systems/{system}");
         Self { system, source, hash, prefix_seed: None }
     }
 
-    /// Creates a builder from the hub's keys, which determine the hash key and whether ids have a prefix.
+    /// Creates an event builder for a source system from the hub's cryptographic keys, which determine the HMAC key and whether
+    /// event IDs have a prefix.
     pub fn from_keys(system: System, keys: &Keys) -> Self {
         let hash = KeyedHash::new(&keys.hmac);
         let prefix_seed = (keys.ids == IdScheme::Prefixed).then(|| hash.hex(&format!("place\n{system}")));
         Self { prefix_seed, ..Self::new(system, hash) }
     }
 
-    /// Builds the event for one mapping output of `row`. `bookdate` is the day on which the row was read, as `yyyy-mm-dd`.
+    /// Builds the CloudEvent for one record that the mapping script produced from `row`. `bookdate` is the reconciliation day
+    /// on which the row was read, as `yyyy-mm-dd`.
     pub fn make(&self, mapped: Mapped, row: &Row, bookdate: &str) -> Event {
         let (contenthash, payload_hash) = self.hashes(&mapped);
         // Use a keyed hash. Receivers see the id, and with a plain hash they could brute-force values that are withheld from
@@ -79,7 +82,8 @@ impl EventMaker {
         }
     }
 
-    /// Derives the occurrence id of an event from the row's origin and the index of the mapping output.
+    /// Derives an event's occurrence ID, which identifies this reading of it for deduplication and reconciliation. It depends
+    /// on the row's origin in the source and on `output`, the record's index among those mapped from the row.
     pub fn occurrence(&self, id: &EventId, row: &Row, output: usize) -> Occurrence {
         let origin = [row.origin.as_str(), "/", output.to_string().as_str()].concat();
         match self.prefix_seed.as_ref().and_then(|_| IdPrefix::of_row(&row.origin)) {

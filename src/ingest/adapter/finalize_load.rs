@@ -28,13 +28,16 @@ use release::recheck_released;
 /// sixteen is not a broken export.
 const ALWAYS_ALLOWED_DROPS: i64 = 3;
 
-/// Whether too many keys vanished to delete them without an operator's approval.
+/// Returns whether a full load (a source's complete snapshot) lacks too many of the `known` record keys to delete them without
+/// an operator's approval. `vanished` is the number of missing keys.
 fn is_too_many(load: &EndedLoad, vanished: i64, known: i64) -> bool {
     let few = load.max_drop > 0 && vanished <= ALWAYS_ALLOWED_DROPS && vanished * 2 <= known;
     !few && i128::from(vanished) * 1_000_000 > i128::from(load.max_drop) * i128::from(known)
 }
 
-/// Finalizes every ended or released load of an object, except one that continues in `next`. Returns `false` if cancelled first.
+/// Finalizes each completely read or operator-released full load of a source object (one table or file pattern): deletes the
+/// records that it lacks, or holds it for approval. Skips a load that the `next` file continues. Returns `false` if cancelled
+/// first.
 pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) -> Result<bool, Error> {
     let mut loads = ended(ingestor, object).await?;
     loads.retain(|load| !next.is_some_and(|next| multi_file::continues_in(load, next)));
@@ -56,8 +59,8 @@ pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) 
     Ok(true)
 }
 
-/// Makes the deletions that are already decided, unless a load has to wait for the next batch. They do not depend on the source,
-/// which may be slow to respond. Returns whether anything is left to finalize.
+/// Publishes the already decided deletions of a source object's full loads, unless a load must wait for the next batch. They do
+/// not depend on the source, which may be slow to respond. Returns whether a full load is still unfinished.
 pub async fn has_unfinished(ingestor: &mut Ingestor, object: &str) -> Result<bool, Error> {
     let waits = ended(ingestor, object).await?.iter().any(|load| load.state == LoadState::Ended);
     Ok(waits || !finish(ingestor, object, None).await?)
@@ -67,7 +70,8 @@ async fn ended(ingestor: &Ingestor, object: &str) -> Result<Vec<EndedLoad>, Erro
     loads::ended(&ingestor.shared.store, ingestor.spec.slug.as_str(), object).await
 }
 
-/// Compares a load with the known keys. Returns the load if its deletions may be made.
+/// Compares a completely read full load with the known record keys, and stores whether it is done, held for an operator, or may
+/// delete the missing records. Returns the load only in the last case.
 async fn decide(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Result<Option<EndedLoad>, Error> {
     let Some(load) = shared_keys::combined_load(ingestor, object, load).await? else { return Ok(None) };
     let is_undated = load.sequence == i64::MIN;
@@ -105,8 +109,9 @@ async fn decide(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Resu
     Ok((state == LoadState::Deleting).then_some(load))
 }
 
-/// Returns the time of a file without dated rows: the day in its name, but after the `newest` key, which it also lacks. The
-/// current time would make it newer than the files queued after it.
+/// Returns the timestamp in milliseconds for a full-load file without dated rows: the `day` in its name (`yyyymmdd` or
+/// `yyyymm`), but after `newest`, the time of the newest known record. `now` is only the cap and fallback, because it would
+/// make the file newer than those queued after it.
 fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
     let day = day.get(..4).zip(day.get(4..6)).and_then(|(year, month)| {
         let day_of_month = day.get(6..8).unwrap_or("01");
@@ -115,8 +120,8 @@ fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
     day.map_or(now, |day| day.max(newest.saturating_add(1)).min(now))
 }
 
-/// Stores the decision. It supersedes older held loads of the same keys, and the loads of the other objects in the same deletion
-/// scan.
+/// Stores the outcome (`state`) and key counts of a full load. The load supersedes older held loads of the same record keys,
+/// and the loads of the other source objects in the same scan for deleted rows.
 async fn save_decision(
     ingestor: &Ingestor,
     object: &str,

@@ -70,14 +70,16 @@ impl CaseResult {
     }
 }
 
-/// Runs every sample of the adapter in `dir`. With `accept`, the actual output overwrites the expected files.
+/// Runs the golden file tests of the adapter in `dir`: maps each sample input and compares the output with its expected file.
+/// With `accept`, the actual output overwrites the expected files.
 ///
 /// Mapping scripts run with the clock fixed at 2017-07-03 09:00 and the `hmac` key `golden`, so results are reproducible.
 pub fn run_golden(dir: &Path, rows_of: &SampleDecoder<'_>, accept: bool) -> Result<Vec<CaseResult>, Vec<Fault>> {
     run_samples(&AdapterSpec::load(dir)?, rows_of, accept)
 }
 
-/// Like [`run_golden`], for an adapter that is already loaded.
+/// Runs the golden file tests of an adapter that is already loaded, like [`run_golden`]. With `accept`, the actual output
+/// overwrites the expected files.
 pub fn run_samples(spec: &AdapterSpec, rows_of: &SampleDecoder<'_>, accept: bool) -> Result<Vec<CaseResult>, Vec<Fault>> {
     let files = files(&spec.dir.join("samples"))?;
     let expected: BTreeSet<String> = files.iter().filter_map(|name| name.strip_suffix(EXPECTED)).map(str::to_owned).collect();
@@ -128,7 +130,8 @@ pub fn runtime() -> MapRuntime {
     MapRuntime::new(&KeyedHash::new(b"golden"), datetime!(2017-07-03 09:00 +8))
 }
 
-/// Maps the rows and returns the outputs and errors as JSON lines, in row order.
+/// Runs the mapping script on a sample's rows, and returns the records and errors as JSON lines, in row order. `bad` holds the
+/// rows that could not be decoded.
 fn lines(spec: &AdapterSpec, object: &ObjectSpec, rows: Vec<Row>, bad: Vec<BadRow>) -> Vec<Json> {
     let mut runtime = runtime();
     let mut numbered: Vec<((String, u64), Vec<Json>)> = Vec::new();
@@ -182,7 +185,8 @@ fn compare(spec: &AdapterSpec, object: &ObjectSpec, file: &Path, actual: &[Json]
     }
 }
 
-/// Returns the lines that differ. The error is the number of an expected line that is not JSON.
+/// Compares a sample's `actual` output with `text`, the contents of its expected file, and returns the lines that differ. The
+/// error is the number of an expected line that is not JSON.
 fn differences(spec: &AdapterSpec, object: &ObjectSpec, text: &str, actual: &[Json]) -> Result<Vec<Difference>, usize> {
     let mut expected = Vec::new();
     for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {

@@ -88,8 +88,9 @@ struct MappedBatch {
 }
 
 impl MappedBatch {
-    /// Adds an event, serializes it at once and drops its record. A JSON tree takes several times the memory of its bytes,
-    /// and the next record can reuse the freed memory while it is still in the CPU cache.
+    /// Adds an event to the batch, serializes it at once and drops its JSON payload. `position` is its row index and its index
+    /// among that row's outputs. A JSON tree takes several times the memory of its bytes, and the next record can reuse the
+    /// freed memory while it is still in the CPU cache.
     fn add(&mut self, position: OutputIndex, mut event: Event) {
         self.trace.stamp(&mut event);
         self.messages.push(to_ordered_message(&event, &mut self.rounds));
@@ -98,10 +99,10 @@ impl MappedBatch {
         self.positions.push(position);
     }
 
-    /// Assigns ordering keys to the events and dead letters in row order, and returns the keys of the events.
+    /// Assigns ascending sort keys to the batch's events and dead letters in row order, and returns the sort key of each event.
     ///
-    /// When a dead letter is replayed, only this key shows which of two versions with the same timestamp is later. The router
-    /// may receive the other version before or after the dead letter is stored.
+    /// When a dead letter is replayed, only this key shows which of two versions of a record with the same timestamp is later.
+    /// The router may receive the other version before or after the dead letter is stored.
     fn assign_order_keys(&mut self) -> Vec<i64> {
         let first = dead_letters::next_ordinal();
         let order_key = |row: usize| first.saturating_add(i64::try_from(row).unwrap_or_default());
@@ -117,7 +118,8 @@ impl MappedBatch {
 }
 
 impl Ingestor {
-    /// Creates the ingestor and opens its ledger chain. `writer` names the chain, of which there is one per source object.
+    /// Creates the ingestor for a source system and opens its hash chain in the audit log. `writer` names the chain, of which
+    /// there is one per source object (table or file pattern).
     pub async fn new(spec: Arc<AdapterSpec>, writer: &str, shared: AdapterContext) -> Result<Self, Error> {
         let chain =
             Chain::open(&shared.store, &format!("adapter.{}.{writer}", spec.slug), Arc::clone(&shared.keys.ledger)).await?;
@@ -127,10 +129,11 @@ impl Ingestor {
         Ok(Self { maker, hash, runtime, chain, spec, shared, read_timing: None, columns: ObservedColumns::default() })
     }
 
-    /// Maps and publishes a batch. Once the bus has confirmed all of it, commits the position and the counts. Returns `false`
-    /// if cancelled before that.
+    /// Maps a batch of source rows and publishes the records. Once the bus has confirmed all of them, commits the read
+    /// position, dead letters and reconciliation counts. Returns `false` if cancelled before that.
     ///
-    /// `from` is the object and the position from which the batch was read. It is `None` for pushed rows.
+    /// `from` is the source object (table or file pattern) and the position from which the batch was read. It is `None` for
+    /// pushed rows.
     pub async fn ingest_batch(&mut self, batch: &Batch, from: Option<(&str, &Position)>) -> Result<bool, Error> {
         let read = self.read_timing.take().unwrap_or_else(SpanTiming::begin);
         let map = SpanTiming::begin();
@@ -161,7 +164,8 @@ impl Ingestor {
         result.map(|()| true)
     }
 
-    /// Publishes events that were not mapped from a row. Returns `false` if cancelled first.
+    /// Publishes events that were not mapped from a source row, such as the deletions of a full load. Returns `false` if
+    /// cancelled first.
     pub(super) async fn publish(&self, mut events: Vec<Event>) -> Result<bool, Error> {
         trace::stamp(&mut events);
         let messages = to_ordered_messages(self.shared.bus.as_ref(), &events);

@@ -70,8 +70,8 @@ struct PushFailure {
 }
 
 impl PushIntake {
-    /// Starts one task per system. A task ends after its last response once the intake is dropped. A sender that disconnects
-    /// cancels its request, but not a batch that is published and not yet counted.
+    /// Starts one background task per source system to ingest its pushed records. A task ends after its last response once the
+    /// intake is dropped. A sender that disconnects cancels its request, but not a batch that is published and not yet counted.
     pub async fn start(specs: &[Arc<AdapterSpec>], shared: &AdapterContext, tasks: &mut JoinSet<()>) -> Result<Self, Error> {
         let mut systems = BTreeMap::new();
         for spec in specs {
@@ -114,7 +114,8 @@ async fn serve(mut ingestor: Ingestor, mut queue: mpsc::Receiver<QueuedPush>) {
     }
 }
 
-/// Ingests the requests as one batch and responds to each. If one of them may have caused a failure, retries them separately.
+/// Ingests the waiting push requests as one batch and responds to each. If one request may have caused a failure, retries each
+/// separately.
 async fn ingest_group(ingestor: &mut Ingestor, mut waiting: Vec<PendingPush>) {
     let sizes: Vec<usize> = waiting.iter().map(|push| push.batch.rows.len()).collect();
     let rows = waiting.iter_mut().flat_map(|push| push.batch.rows.drain(..)).collect();

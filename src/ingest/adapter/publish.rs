@@ -60,7 +60,8 @@ pub fn to_ordered_messages(bus: &dyn Bus, events: &[Event]) -> Vec<Ordered> {
     events.iter().map(|event| to_ordered_message(event, &mut rounds)).collect()
 }
 
-/// Converts the next event of a batch into a message that stays in order among those with the same partition key.
+/// Converts the next event of a batch into a bus message that stays in order among those with the same partition key. `rounds`
+/// tracks the batch's earlier events, to decide in which publishing round it is sent.
 pub fn to_ordered_message(event: &Event, rounds: &mut Rounds) -> Ordered {
     let mut hasher = FxHasher::default();
     event.partitionkey.hash(&mut hasher);

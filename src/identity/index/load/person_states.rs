@@ -17,7 +17,8 @@ use db::{Error, Store, Tx};
 /// Number of persons read in one query.
 pub(in crate::index) const PAGE: usize = 2_000;
 
-/// Adds the state of `persons` to `states`, reading uncached persons from the database and caching them.
+/// Adds the full state of each of `persons` (positions in the in-memory person index) to `states`, unless it is already there.
+/// Uncached persons are read from the database and cached.
 pub(super) async fn load_states(
     tx: &mut Tx,
     context: &MatchContext,
@@ -40,7 +41,7 @@ pub(super) async fn load_states(
     Ok(())
 }
 
-/// Reads the state of persons from the database, by sequence number.
+/// Reads the source data and ID numbers of `persons` from the database. Each `u32` is a position in the in-memory person index.
 pub(in crate::index) async fn read(tx: &mut Tx, context: &MatchContext, persons: &[u32]) -> Result<Vec<Arc<PersonState>>, Error> {
     let mut states = Vec::with_capacity(persons.len());
     for page in persons.chunks(PAGE) {
@@ -49,7 +50,8 @@ pub(in crate::index) async fn read(tx: &mut Tx, context: &MatchContext, persons:
     Ok(states)
 }
 
-/// Reads the state of one person outside a decision transaction.
+/// Reads the state of the person at this position in the in-memory person index, outside a transaction. Returns `None` if the
+/// database has no such person.
 pub(in crate::index) async fn read_one(
     store: &Store,
     context: &MatchContext,

@@ -14,7 +14,8 @@ use crate::{
 };
 use db::{Error, Tx};
 
-/// Loads the cannot-link constraints between the engine's persons. `numbers` maps person keys to engine numbers.
+/// Tells the linking engine which pairs of its persons are marked as different, so that it never merges them. `numbers` maps
+/// each person's public key (UUID) to that person's index in the engine.
 pub(in crate::index) async fn load_cannot_links(
     tx: &mut Tx,
     engine: &mut Engine,
@@ -31,7 +32,8 @@ pub(in crate::index) async fn load_cannot_links(
     Ok(())
 }
 
-/// Fills `batch.rejected` with the new ID numbers of known records that a reviewer has rejected or previously corrected away.
+/// Fills `batch.rejected` with the IDs of review tasks about a source record's changed ID number, where a reviewer has already
+/// rejected the new number or corrected it away.
 pub(super) async fn load_rejected_numbers(
     tx: &mut Tx,
     context: &MatchContext,

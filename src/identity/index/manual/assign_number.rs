@@ -11,8 +11,8 @@ use errors::Fault;
 use model::event::PersonKey;
 
 impl StoreIndex {
-    /// Recomputes both persons after a split. A manually assigned ID number keeps that status if it moves to the new person
-    /// with their records.
+    /// Recomputes both persons of a split from their source records. An ID number that a reviewer assigned to `kept` stays
+    /// marked as manually assigned if it moves to `new`.
     pub(super) async fn rebuild_parts(&self, tx: &mut Tx, kept: &PersonKey, new: &PersonKey) -> Result<(), Fault> {
         let awarded = repository::awarded_numbers(tx, kept).await.map_err(|error| error.fault())?;
         self.rebuild(tx, &[kept, new]).await?;
@@ -53,7 +53,8 @@ impl StoreIndex {
         close_number_review(tx, [&to, &from]).await.map_err(failed)
     }
 
-    /// Returns whether [`Self::assign_number`] would succeed now.
+    /// Returns whether the review task's ID number could be assigned to `to` now: `from` or nobody holds it, and `to` holds no
+    /// number but has a source record with this one.
     pub(in crate::index) async fn can_assign_number(
         &self,
         item: &ReviewTask,
@@ -71,7 +72,8 @@ impl StoreIndex {
     }
 }
 
-/// Returns whether a person gives this ID number and holds none yet. Giving someone a second number is a separate decision.
+/// Returns whether the person holds no ID number yet and has a source record with the number whose hash is `number`. Giving
+/// someone a second number is a separate decision.
 fn may_be_assigned(state: &PersonState, number: &str) -> bool {
     state.numbers.is_empty() && state.best_statement_with(number).is_some()
 }

@@ -17,7 +17,8 @@ impl Change {
         self.kind == "person.merged"
     }
 
-    /// Returns whether the change can be undone. An automatic move of a record cannot, and needs a manual split instead.
+    /// Returns whether this merge or split can be undone. False if it is already undone, or if it is the automatic move of a
+    /// source record, which needs a manual split instead.
     pub fn can_be_undone(&self) -> bool {
         self.undone.is_empty() && !self.id.starts_with("moved:")
     }
@@ -43,8 +44,8 @@ impl StoreIndex {
         repository::change(Reader::Store(&self.store), id).await.map_err(|error| error.fault())?.ok_or_else(no_change)
     }
 
-    /// Returns the IDs of the records that came with `other_key`, through this merge or through the merge that ended this
-    /// split. Empty if no merge logged them.
+    /// Returns the IDs of the source records that a merge moved from `change.other_key` to the surviving person. The merge is
+    /// `change` itself or, for a split, the merge that reversed it. Empty if no merge logged the records.
     ///
     /// # Errors
     /// The database failed.

@@ -16,7 +16,7 @@ use errors::Fault;
 use model::{clock, event::PersonKey};
 
 impl StoreIndex {
-    /// Loads the person who holds the ID number with this hash.
+    /// Loads the person who holds the resident ID number whose hash is `number`, or `None` if nobody holds it.
     pub(super) async fn load_number_holder(&self, tx: &mut Tx, number: &str) -> Result<Option<Arc<PersonState>>, Error> {
         let seq = repository::number_holder_seq(Reader::Tx(tx), number).await?;
         self.load_person(tx, seq).await
@@ -27,15 +27,16 @@ impl StoreIndex {
         Ok(load::read(tx, &self.context, &persons).await?.pop())
     }
 
-    /// Returns the persons without an ID number who were reviewed for giving this number of `holder`, oldest first.
+    /// Returns the persons who hold no ID number and had a review task with `holder` because their source records contain the
+    /// ID number with hash `number`. Oldest person first.
     pub(super) async fn claimants(&self, tx: &mut Tx, holder: &PersonKey, number: &str) -> Result<Vec<Arc<PersonState>>, Error> {
         let mut sides = self.disputants(tx, holder).await?;
         sides.retain(|state| state.key != *holder && state.best_statement_with(number).is_some());
         Ok(sides)
     }
 
-    /// Gives an ID number that these persons released to a waiting claimant, and opens new review tasks for the other
-    /// claimants.
+    /// Gives an ID number (by hash) that `persons` released to a waiting claimant, a person whose source records contain it.
+    /// Replaces the other claimants' review tasks with tasks against the new holder. Does nothing if the number has a holder.
     pub(super) async fn reassign_released_number(&self, tx: &mut Tx, persons: &[PersonKey], number: &str) -> Result<(), Fault> {
         let failed = |error: Error| error.fault();
         if self.load_number_holder(tx, number).await.map_err(failed)?.is_some() {
@@ -58,8 +59,9 @@ impl StoreIndex {
         Ok(())
     }
 
-    /// Chooses the claimant who gets a released ID number: the first who fits it and gives no other. Returns `None` if
-    /// claimants with different names fit, because a child may have arrived before its mother.
+    /// Chooses who gets a released ID number from `waiting` (former holder, claimant): the first claimant who fits the number
+    /// and claims no other. Returns `None` if nobody fits, or if claimants with different names do, because a child may have
+    /// arrived before its mother.
     fn choose_claimant(&self, number: &str, waiting: &[(&PersonKey, Arc<PersonState>)]) -> Option<PersonKey> {
         let mut engine = self.context.engine();
         let mut fitting = Vec::new();
@@ -75,8 +77,8 @@ impl StoreIndex {
             .then(|| key.clone())
     }
 
-    /// Opens a review task for a person who has no ID number and gives one that another person holds, unless that task is
-    /// already open.
+    /// Opens a review task between `person`, who holds no ID number but has a source record with `number` (a hash), and that
+    /// number's holder. Marks both for re-evaluation by the supervision rules. Does nothing if that task is already open.
     pub(super) async fn open_claim_review(&self, tx: &mut Tx, person: &PersonKey, number: &str) -> Result<(), Error> {
         let seq = repository::person_seq(tx, person).await?;
         let claimant = self.load_person(tx, seq).await?.filter(|state| state.numbers.is_empty());
@@ -95,7 +97,8 @@ impl StoreIndex {
         versions::facts::mark_due(tx, [person, &holder.key].into_iter().collect()).await
     }
 
-    /// Builds the review task row for a claim, exactly as a batch would.
+    /// Builds the review task row for `claimant`, whose source record contains an ID number that `holder` holds. The row is
+    /// identical to the one that automatic matching would create.
     pub(super) fn claim_row(
         &self,
         claimant: &PersonState,

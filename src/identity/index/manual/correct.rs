@@ -40,8 +40,8 @@ fn failed(error: Error) -> Fault {
 }
 
 impl StoreIndex {
-    /// Moves the reviewed record to the holder of its new ID number, or to a person of its own. Updates `item` to refer to
-    /// these two persons.
+    /// Moves the source record under review to the holder of its new ID number, or to a new person, and updates `item` to refer
+    /// to these two persons. `despite` allows the merge even if a reviewer marked them as different.
     pub(in crate::index) async fn correct(&self, tx: &mut Tx, item: &mut ReviewTask, despite: bool) -> Result<(), Fault> {
         let old = record_owner(tx, &item.reference_id).await?;
         let statement = self.context.open(&item.said_id, &sealed_statement(tx, &item.said_id).await?).map_err(failed)?;
@@ -83,7 +83,8 @@ impl StoreIndex {
         versions::facts::mark_due(tx, persons.iter().collect()).await.map_err(failed)
     }
 
-    /// Returns whether a record is still stored with the ID number that the review task would replace with `new`.
+    /// Returns whether a source record is still stored with the ID number that the review task would replace. `new` is the hash
+    /// of the replacement, or `None` if the source cleared the number.
     fn awaits_correction(&self, record: &RecordWithStatement, item: &ReviewTask, new: Option<&str>) -> bool {
         match new {
             Some(new) => item.is_renumbering() && !record.statement.gives(new),
@@ -91,8 +92,9 @@ impl StoreIndex {
         }
     }
 
-    /// Undoes the rest of a correction when its split is undone. Otherwise `person` would keep the new ID number as if it had
-    /// been accepted.
+    /// Reverts the rest of an ID number correction whose `split` is being undone: reopens the review task, restores the
+    /// record's earlier attributes and releases the new number. Otherwise `person` would keep that number as if it had been
+    /// accepted.
     pub(super) async fn uncorrect(&self, tx: &mut Tx, split: &Change, person: &PersonKey) -> Result<(), Fault> {
         let reopened = repository::reopen_correction(tx, split, person).await.map_err(failed)?;
         for row in reopened {
@@ -125,8 +127,8 @@ impl StoreIndex {
         repository::stated_records(tx, person).await?.into_iter().map(to_record).collect()
     }
 
-    /// Returns the holder of the statement's ID number if the name fits. If the holder has another name, returns the only
-    /// claimant with the statement's name.
+    /// Finds the person whom a corrected record should join: the holder of the ID number in `statement`, unless their names
+    /// clash. In that case returns the only claimant of the number with the same name. `None` if there is no such person.
     async fn fitting_holder(&self, tx: &mut Tx, statement: &Statement) -> Result<Option<PersonKey>, Error> {
         let Some(number) = statement.number.as_ref().map(|number| number.hash.as_str()) else { return Ok(None) };
         let Some(holder) = self.load_number_holder(tx, number).await? else { return Ok(None) };
@@ -162,8 +164,8 @@ impl StoreIndex {
         all.iter().filter(|one| one.id == reviewed.id || follows(one)).map(|one| one.id.clone()).collect()
     }
 
-    /// Releases an ID number from each person whose records no longer give it. Otherwise the real owner's claims would go to
-    /// that person, and a namesake would be merged with them.
+    /// Takes the ID number with this hash away from each of `persons` whose source records no longer contain it. Otherwise the
+    /// real owner's claims would go to that person, and a namesake would be merged with them.
     async fn release(&self, tx: &mut Tx, persons: &[PersonKey], number: &str) -> Result<(), Error> {
         for person in persons {
             if !self.load_record_statements(tx, person).await?.iter().any(|one| one.statement.gives(number)) {

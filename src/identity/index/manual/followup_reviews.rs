@@ -22,9 +22,11 @@ use errors::Fault;
 use model::event::PersonKey;
 
 impl StoreIndex {
-    /// Opens review tasks for those of these persons and their claimants whose ID number does not resolve to them.
+    /// Opens review tasks for `persons`, and for persons who dispute an ID number with them, if their source records contain an
+    /// ID number that they do not hold.
     ///
-    /// A person who holds another number is included only for the statement `judged`, which a reviewer has just ruled on.
+    /// A person who holds another number is included only for `judged`, the ID of the record attributes that a reviewer has
+    /// just ruled on.
     ///
     /// # Errors
     /// A person is unknown, or the database failed.
@@ -88,7 +90,8 @@ impl StoreIndex {
     }
 }
 
-/// Returns the hashes of the resident ID numbers that a person gives but does not hold.
+/// Returns the hashes of the resident ID numbers that appear in a person's source records but that the person does not hold. If
+/// the person holds another number, only the statement (record attributes) with ID `judged` counts.
 fn doubted_numbers(state: &PersonState, judged: Option<&str>) -> Vec<String> {
     let sourced = state.statements.iter().filter(|sourced| sourced.doubted);
     let sourced = sourced.filter(|sourced| state.numbers.is_empty() || judged == Some(sourced.statement.id.as_str()));
@@ -97,8 +100,8 @@ fn doubted_numbers(state: &PersonState, judged: Option<&str>) -> Vec<String> {
     numbers.map(|number| number.hash.clone()).collect()
 }
 
-/// Returns the persons whose review task with `other` about this number is open or answered. Rejecting the number for a
-/// task's first person does not make it the second person's.
+/// Returns the keys of the persons who already have an open or answered review task with `other` about this ID number.
+/// Rejecting the number for a task's first person does not make it the second person's.
 async fn already_reviewed(tx: &mut Tx, number: &str, other: &PersonState) -> Result<BTreeSet<String>, Error> {
     let is_holder = other.numbers.iter().any(|held| held == number);
     let rows = repository::reviewed_with(tx, &other.key, OTHER_NAME).await?;
@@ -117,7 +120,7 @@ async fn has_blocking_review(tx: &mut Tx, claimant: &PersonState) -> Result<bool
     Ok(claimant.numbers.is_empty() && open.iter().any(|row| row.reason == TWO_NUMBERS && row.fields == "[]"))
 }
 
-/// Closes the ID number review tasks opened between two persons since a split that is being undone.
+/// Closes the ID number review tasks opened between two persons after `since`, the time of the split that is being undone.
 pub(super) async fn close_followup_reviews(tx: &mut Tx, one: &PersonKey, other: &PersonKey, since: i64) -> Result<(), Error> {
     let now = decision_lock::next_timestamp(tx).await?;
     repository::close_pair_as_joined(tx, one, other, OTHER_NAME, since, now).await

@@ -11,15 +11,15 @@ use model::event::PersonKey;
 /// ID number hashes, each with its `awarded` flag (assigned by a reviewer).
 pub(super) type MergedNumbers = BTreeMap<String, i64>;
 
-/// Returns the ID numbers that a merge moved and that `holder` still holds. The merge need not be the key's last, because
-/// undoing a split also merges.
+/// Returns the ID numbers that the merge with ID `merge` moved and that `holder` still holds. This need not be the retired
+/// key's last merge, because undoing a split also merges.
 pub(super) async fn moved_by_merge(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<MergedNumbers, Error> {
     let numbers = repository::merged_numbers(tx, merge, holder).await?;
     Ok(numbers.into_iter().map(|number| (number.hash, number.awarded)).collect())
 }
 
-/// Returns the ID numbers that came to `holder` with the given retired keys. A number that went through several merges is
-/// attributed to the first.
+/// Returns the ID numbers that `holder` gained by absorbing the persons with these retired keys. A number that went through
+/// several merges is attributed to the first merge.
 pub(super) async fn moved_with_keys(tx: &mut Tx, keys: &BTreeSet<String>, holder: &PersonKey) -> Result<MergedNumbers, Error> {
     let mut numbers = MergedNumbers::new();
     for row in repository::numbers_by_retired_key(tx, holder).await? {
@@ -44,7 +44,8 @@ impl StoreIndex {
         self.hash_in(attributes).is_some_and(|hash| numbers.contains_key(&hash))
     }
 
-    /// Returns the hash of a record's ID number. `attributes` must be normalised, as `records_with_attributes` returns them.
+    /// Returns the hash of a source record's ID number, or `None` if it has none. `attributes` must be normalised, as
+    /// `records_with_attributes` returns them.
     pub(super) fn hash_in(&self, attributes: &RawAttributes) -> Option<String> {
         attributes.get("id_number").map(|text| self.context.keys.number_hash(text))
     }

@@ -16,10 +16,11 @@ use errors::Fault;
 use model::event::PersonKey;
 
 impl StoreIndex {
-    /// Returns the IDs of the nameless records that move with `records`. It never returns all remaining records.
+    /// Returns the IDs of the source records without a name that must move with `records` when person `key` is split. It never
+    /// returns all remaining records.
     ///
-    /// A record goes to the side that alone gives its ID number. If that is inconclusive, it moves when it or its number came
-    /// with a key of the chosen records.
+    /// A nameless record goes to the only side that has its ID number. If that is inconclusive, it moves when it or its number
+    /// came from the same merged person as `records`.
     pub(super) async fn nameless_records_to_move(
         &self,
         tx: &mut Tx,

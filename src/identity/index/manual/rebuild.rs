@@ -60,7 +60,8 @@ impl StoreIndex {
         self.save_states(tx, &states).await
     }
 
-    /// Loads the records of each person, with the ID numbers that they claim.
+    /// Loads the source records of `persons`. Returns one state per person, in the same order, and every record with the ID
+    /// number that it claims.
     async fn load_records_and_claims(
         &self,
         tx: &mut Tx,
@@ -88,8 +89,8 @@ impl StoreIndex {
         Ok((states, records))
     }
 
-    /// Assigns each claimed ID number and returns the holders by number hash. A holder outside `persons` keeps the number.
-    /// Otherwise the first claimant gets it.
+    /// Stores who holds each ID number in `records`, and returns a map from number hash to the holder's person key. A holder
+    /// outside `persons` keeps the number. Otherwise the first claimant in `persons` gets it.
     async fn owners(
         &self,
         tx: &mut Tx,

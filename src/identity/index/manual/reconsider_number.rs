@@ -13,8 +13,8 @@ use errors::Fault;
 use model::{clock, event::PersonKey};
 
 impl StoreIndex {
-    /// Transfers one of `holder`'s ID numbers to a claimant with better evidence for it, if there is exactly one such
-    /// claimant.
+    /// Transfers one of `holder`'s ID numbers to another person whose source records are better evidence for it, if there is
+    /// exactly one such person. Numbers that a reviewer assigned never move.
     pub(in crate::index) async fn reconsider_numbers(&self, tx: &mut Tx, holder: &PersonKey) -> Result<(), Fault> {
         let sides = self.disputants(tx, holder).await.map_err(|error| error.fault())?;
         let Some(holder_state) = sides.iter().find(|state| state.key == *holder) else { return Ok(()) };
@@ -59,15 +59,16 @@ impl StoreIndex {
     }
 }
 
-/// Closes the review task between two persons once the ownership of the ID number is settled, and reruns their rules. While
-/// the task is open, the rules apply the death of one person to the other.
+/// Closes the review task between two persons once the ownership of the ID number is settled, and marks both for re-evaluation
+/// by the supervision rules. While the task is open, the rules apply the death of one person to the other.
 pub(super) async fn close_number_review(tx: &mut Tx, pair: [&PersonKey; 2]) -> Result<(), Error> {
     repository::close_pair_as_parted(tx, pair[0], pair[1], OTHER_NAME, clock::millis()).await?;
     let persons: db::Rows = pair.into_iter().collect();
     versions::facts::mark_due(tx, persons).await
 }
 
-/// Returns the statement in which a person gives this ID number, provided they give no other.
+/// Returns the person's best statement (a source record's attributes) that contains the ID number with this hash. `None` if
+/// there is none, or if their records also contain another number.
 pub(super) fn sole_claim<'s>(state: &'s PersonState, number: &str) -> Option<&'s Arc<Statement>> {
     state.best_statement_with(number).filter(|_| state.gives_only(number))
 }

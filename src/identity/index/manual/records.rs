@@ -31,7 +31,8 @@ pub(super) async fn records_of(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Split
 }
 
 impl StoreIndex {
-    /// Loads a person's records, each with its current attributes, normalised for comparison.
+    /// Loads a person's source records, each with its decrypted name, ID number and other attributes. The ID number is
+    /// normalised for comparison.
     pub(super) async fn records_with_attributes(
         &self,
         tx: &mut Tx,
@@ -54,7 +55,8 @@ fn comparable(attributes: RawAttributes) -> RawAttributes {
     RawAttributes { number: attributes.number.as_deref().map(|text| classify(text, None, None).0), ..attributes }
 }
 
-/// Returns the first keys that occur in `part` but not in `rest`.
+/// Returns the person keys to which source records in `part` were first linked, except keys to which a record in `rest` was
+/// also first linked.
 pub(super) fn keys_of(part: &[SplitRecord], rest: &[SplitRecord]) -> BTreeSet<String> {
     let mut keys: BTreeSet<String> = part.iter().map(|record| record.first_key.clone()).collect();
     for record in rest {
@@ -63,8 +65,8 @@ pub(super) fn keys_of(part: &[SplitRecord], rest: &[SplitRecord]) -> BTreeSet<St
     keys
 }
 
-/// Returns whether a record belongs to `one` rather than `other`. It belongs to the side that alone gives its ID number, or
-/// failing that its name. Returns `None` if neither decides.
+/// Decides which side of a split a source record belongs to: `Some(true)` for `one`, `Some(false)` for `other`. It belongs to
+/// the only side that has its ID number, or failing that its name. Returns `None` if neither decides.
 pub(super) fn belongs_to_first(
     attributes: &RawAttributes,
     one: &[(SplitRecord, RawAttributes)],

@@ -19,19 +19,19 @@ pub(super) struct RetiredKey {
 }
 
 impl RetiredKey {
-    /// Returns whether a record belongs to this key. First keys take priority over the merge log, which also lists strangers'
-    /// records that a split had left with the key.
+    /// Returns whether a source record came from the person who had this retired key. The key that the record was first linked
+    /// to takes priority over the merge log, which also lists strangers' records that a split had left with the key.
     fn has(&self, record: &SplitRecord) -> bool {
         if self.is_first { record.first_key == self.key } else { self.logged_records.contains(&record.id) }
     }
 
-    /// Returns whether this key has records in `part` and none in `rest`.
+    /// Returns whether source records that came from this retired person key are in `part`, and none are in `rest`.
     fn is_of(&self, part: &[SplitRecord], rest: &[SplitRecord]) -> bool {
         part.iter().any(|record| self.has(record)) && !rest.iter().any(|record| self.has(record))
     }
 }
 
-/// Loads the retired keys that redirect to a person, oldest first.
+/// Loads the keys of the persons who were merged into this person and now redirect to `key`, oldest first.
 pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<RetiredKey>, Error> {
     let (mut all, logged) = (Vec::new(), repository::records_by_retired_key(tx, key).await?);
     for repository::RetiredKeyUse { key, at, is_first } in repository::retired_keys_by_age(tx, key).await? {
@@ -41,15 +41,17 @@ pub(super) async fn redirects(tx: &mut Tx, key: &PersonKey) -> Result<Vec<Retire
     Ok(all)
 }
 
-/// Returns the retired keys whose records are in `part` and not in `rest`.
+/// Returns the person keys in `redirects` (retired by merges) that have source records in `part` and none in `rest`, the two
+/// sides of a split.
 pub(super) fn retired_of(part: &[SplitRecord], rest: &[SplitRecord], redirects: &[RetiredKey]) -> BTreeSet<String> {
     redirects.iter().filter(|old| old.is_of(part, rest)).map(|old| old.key.clone()).collect()
 }
 
-/// Returns the retired key to revive, in the tuple position of its side.
+/// Chooses the retired person key that a split brings back into use. Returns `(Some, None)` if side `one` gets it, `(None,
+/// Some)` if `other` does, and two `None`s if there is none.
 ///
-/// If both sides have one, the more recent merge is reversed, because the other side already used the surviving key before
-/// it.
+/// If both sides have a retired key, the more recent merge is reversed, because the other side already used the surviving key
+/// before it.
 pub(super) fn key_to_revive(
     one: &[SplitRecord],
     other: &[SplitRecord],
@@ -60,8 +62,8 @@ pub(super) fn key_to_revive(
     if first.map(|old| old.at) >= second.map(|old| old.at) { (first.map(key), None) } else { (None, second.map(key)) }
 }
 
-/// Returns the retired key under which `part` was known. This is the oldest of its keys such that all its records from before
-/// that merge came with its keys.
+/// Returns the person key that the source records in `part` had before a merge, if any. Among the retired keys with records
+/// only in `part`, it is the oldest such that all records from before its merge came with one of those keys.
 ///
 /// A record linked after the merge has the surviving key as its first key, whichever person it is about. So does a record
 /// linked during an earlier merge of the two, which only the merge log reveals.

@@ -8,10 +8,10 @@ use errors::Fault;
 use model::event::PersonKey;
 
 impl StoreIndex {
-    /// Marks a revived key as different from the persons that reviewers rejected for it while it was retired.
+    /// After a split, marks the person `revived` as different from everyone whom reviewers rejected as a match while `revived`
+    /// was merged into `kept` by `merge`.
     ///
-    /// Those answers were filed under the kept key. That key keeps its marks too, because the reviewer saw the records of
-    /// both.
+    /// Those answers were filed under `kept`, which keeps its marks too, because the reviewer saw the records of both persons.
     pub(super) async fn restore_rejections(
         &self,
         tx: &mut Tx,
@@ -33,7 +33,8 @@ impl StoreIndex {
     }
 }
 
-/// Reopens the review tasks that a reviewer answered with this merge.
+/// For a merge that is being undone, reopens the review tasks that a reviewer answered with it and restores their records'
+/// earlier attributes. Tasks that the merge closed automatically are reopened too, or rejected if the merge answered no review.
 pub(super) async fn reopen_answered(tx: &mut Tx, change: &Change) -> Result<(), Error> {
     repository::undo_review_sides(tx, &change.id, &change.other_key).await?;
     let answered = repository::reopen_answered_tasks(tx, &change.id).await?;

@@ -15,8 +15,8 @@ use model::event::PersonKey;
 type Parts = (Vec<SplitRecord>, Vec<SplitRecord>);
 
 impl StoreIndex {
-    /// Returns the records that go back to the retired key, and the records that stay. Removes from `numbers` the ID numbers
-    /// that stay.
+    /// Divides the source records of person `key` to undo the merge `change`. Returns the records that go back to the retired
+    /// key, then the records that stay. Removes from `numbers` the ID numbers that stay.
     pub(super) async fn sides(
         &self,
         tx: &mut Tx,

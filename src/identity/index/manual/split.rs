@@ -103,7 +103,8 @@ impl StoreIndex {
         Ok(SplitResult { person_key: key, split_key: new, revived: revived.is_some(), records: moved.len(), change })
     }
 
-    /// Moves records and their dependent data to the new key, and adds the split to the outbox. Returns the ID of the split.
+    /// Moves the planned source records and their dependent data to the new person key, and adds a split event to the outbox.
+    /// Returns the change ID of the split.
     pub(super) async fn apply_split(
         &self,
         tx: &mut Tx,
@@ -136,14 +137,16 @@ impl StoreIndex {
     }
 }
 
-/// Redirects a retired key to the new person if all its records moved there.
+/// During a split, repoints each key retired by an earlier merge to the new person, if all source records that came with that
+/// key moved there.
 async fn redirect_retired_keys(tx: &mut Tx, plan: &SplitPlan<'_>) -> Result<(), Error> {
     let moving = retired_of(plan.moved, plan.stay, plan.redirects);
     let moving: Vec<&str> = moving.iter().map(String::as_str).filter(|old| *old != plan.new.as_str()).collect();
     repository::repoint_redirects(tx, &moving, plan.new).await
 }
 
-/// Partitions a person's records into those named in `records` and the rest.
+/// Partitions a person's source records into (selected, rest). Each item of `records` selects one by `system/reference` or by
+/// an ID prefix of at least eight characters. Fails if an item matches none or several, or if a side would be empty.
 pub(super) fn partition_records(
     candidates: Vec<SplitRecord>,
     records: &[String],

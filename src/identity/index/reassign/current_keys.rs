@@ -11,7 +11,8 @@ use crate::repository;
 use db::{Error, Store};
 use model::event::{ContentHash, Event};
 
-/// Replaces the person keys in outgoing events with the current keys. Returns for each event whether it changed.
+/// Replaces the person identifiers in outgoing events with those that apply after later merges and splits, and recomputes the
+/// content hashes. Returns for each event whether it changed.
 ///
 /// # Errors
 /// The database failed.
@@ -38,7 +39,8 @@ pub async fn refresh_keys(store: &Store, events: &mut [Event]) -> Result<Vec<boo
     Ok(events.iter_mut().map(refresh).collect())
 }
 
-/// Returns the keys under which an event that named `keys` is filed. They differ where a split has moved the event.
+/// Takes the person keys that `event` originally named, and returns the keys of the persons under whom it is now stored. They
+/// differ where a split has moved the event to another person.
 ///
 /// # Errors
 /// The database failed.
@@ -52,7 +54,7 @@ pub async fn filed_under(store: &Store, event: &str, keys: &[String]) -> Result<
     Ok(current.into_iter().collect())
 }
 
-/// Returns the strings in an event's record that have the form of a person key. Merge and split events return none, because
+/// Returns the strings in an event's payload that look like a person key (a UUID). Merge and split events return none, because
 /// later changes refer to their keys as they are.
 fn keys_of(event: &mut Event) -> Vec<&mut String> {
     if matches!(event.kind.as_str(), "person.merged" | "person.split") {
@@ -71,7 +73,8 @@ fn keys_of(event: &mut Event) -> Vec<&mut String> {
     keys
 }
 
-/// Returns the current key for each pair of key and event ID whose key has changed.
+/// Maps each (person key, event ID) in `mentions` to the key that the event should carry after later merges and splits. Omits
+/// unchanged keys, and keys that cannot be replaced safely.
 async fn changed(store: &Store, mentions: BTreeSet<(String, String)>) -> Result<BTreeMap<(String, String), String>, Error> {
     let mut current = BTreeMap::new();
     if mentions.is_empty() {
@@ -100,10 +103,10 @@ async fn changed(store: &Store, mentions: BTreeSet<(String, String)>) -> Result<
     Ok(current)
 }
 
-/// Finds the current person of an event that has moved away from `key`.
+/// Returns the key of the person who now owns `event`, which a split moved away from person `key`.
 ///
-/// Events can only be looked up by key, so it tries all keys reachable through merges and splits. Returns `None` if the event
-/// names several of them, because no split lists such an event.
+/// Events can only be looked up by person key, so this tries all keys reachable through merges and splits. Returns `None` if
+/// the event names none or several of those persons, because no split lists such an event.
 async fn owner(store: &Store, key: &str, event: &str) -> Result<Option<String>, Error> {
     let (mut related, mut new) = (BTreeSet::from([key.to_owned()]), vec![key.to_owned()]);
     while !new.is_empty() {

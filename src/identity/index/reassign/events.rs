@@ -27,7 +27,8 @@ impl RecordMark {
         record.as_bytes().first_chunk().copied().map_or(Self::NONE, Self)
     }
 
-    /// Returns the mark under which an event with these `marks` mentions this record, if it does.
+    /// Looks for this source record in an event's `marks` (record ID prefixes). Returns this mark if it is listed, else `NONE`
+    /// if the event matched by ID number alone, else this mark if the marks are unknown. Otherwise returns `None`.
     pub(in crate::index) fn among(self, marks: &[&str]) -> Option<Self> {
         let is_listed = |mark: &Self| marks.contains(&mark.as_str());
         [self, Self::NONE].into_iter().find(is_listed).or_else(|| marks.contains(&UNKNOWN).then_some(self))
@@ -38,8 +39,8 @@ impl RecordMark {
     }
 }
 
-/// Records which persons each event refers to. Each item is the person key sent to receivers, the event ID and the source
-/// record's mark.
+/// Stores which persons each event refers to, so that a later split can move the event. Each item is the person key sent to
+/// receivers, the event ID and the ID prefix of the source record.
 ///
 /// # Errors
 /// The database failed.
@@ -54,7 +55,8 @@ pub async fn record_mentions(tx: &mut Tx, mut named: Vec<(&str, &str, RecordMark
     arrival::upsert_mentions(tx, &rows).await
 }
 
-/// Refiles each event of two persons under the person who now owns the source records that it mentions.
+/// Reassigns each event of two persons to the person who now owns the source records that it mentions. Returns the
+/// reassignments, and the events that now belong only to the second person and only to the first, in that order.
 pub(super) async fn reassign_events<'a>(
     tx: &mut Tx,
     pair: &PersonPair<'a>,
@@ -93,7 +95,7 @@ pub(super) async fn reassign_events<'a>(
     Ok((reassigned.into_iter().map(|(event, side)| ((event.to_owned(), side), reassignment(event, side))).collect(), result))
 }
 
-/// Returns the other persons who own source records mentioned in the events filed under `person`.
+/// Returns the keys of other persons who now own source records that are mentioned in the events stored under `person`.
 pub(super) async fn other_owners(tx: &mut Tx, person: &str) -> Result<Vec<String>, Error> {
     let one = PersonPair::of(tx, [person; 2]).await?;
     let (events, own_records) =
@@ -111,7 +113,8 @@ pub(super) async fn other_owners(tx: &mut Tx, person: &str) -> Result<Vec<String
     Ok(owners.into_iter().collect())
 }
 
-/// Infers which of two persons each event without record marks belongs to. In order of priority, it is the only person:
+/// Infers the owner of each old event that does not list its source records. Returns event IDs with the owner's index in `pair`
+/// (0 or 1). In order of priority, the owner is the only person:
 ///
 /// - whose records the event updated
 /// - that the event's source system knows
@@ -154,9 +157,10 @@ async fn infer(
     Ok(all.map(|(event, side)| (event.to_owned(), side)).collect())
 }
 
-/// Returns the versions of the person objects that share a source key with a welfare entitlement.
+/// For each welfare entitlement in `versions`, returns the versions of the person record that has the same source system and
+/// source key.
 ///
-/// One source row yields both events, and only one of them updates the index. In other datasets, equal keys may be a
+/// One source row yields both events, and only one of them updates the person index. In other datasets, equal keys may be a
 /// coincidence.
 async fn holders(tx: &mut Tx, versions: &[FactVersion]) -> Result<Vec<ObjectVersion>, Error> {
     let mut persons = BTreeSet::new();
@@ -167,10 +171,11 @@ async fn holders(tx: &mut Tx, versions: &[FactVersion]) -> Result<Vec<ObjectVers
     facts::related_versions(tx, &Vec::from_iter(persons)).await
 }
 
-/// Returns pairs of an object and the side (0 or 1) whose records its versions updated.
+/// Returns pairs of (ID of a business record such as a payment, index in `pair` of the person whose identity records its
+/// versions updated).
 ///
-/// An object counts for both sides if a version names two keys. It also does if its system has a record that no fact updated,
-/// because that record may be in any household.
+/// A business record counts for both persons if a version names two person keys. It also does if its system has an identity
+/// record that none of `versions` updated, because that record may be in any household.
 fn sides_by_object<'r>(
     pair: &PersonPair<'_>,
     events: &[PersonEvent],
@@ -199,7 +204,8 @@ fn sides_by_object<'r>(
     sides
 }
 
-/// Propagates each object's sides to all objects that are connected to it through households and cases.
+/// Extends `sided`, pairs of (record ID, person index 0 or 1), to every record that `ties` connects to one of them through a
+/// household or case.
 fn spread<'r>(mut sided: BTreeSet<(&'r str, usize)>, ties: &'r [FactTie]) -> BTreeSet<(&'r str, usize)> {
     loop {
         let before = sided.len();
@@ -215,7 +221,8 @@ fn spread<'r>(mut sided: BTreeSet<(&'r str, usize)>, ties: &'r [FactTie]) -> BTr
     }
 }
 
-/// Returns the items that appear on exactly one side, with that side.
+/// Takes pairs of (ID, person index 0 or 1) and returns the IDs that occur with only one of the two persons, each with that
+/// index.
 fn on_one_side<'r>(sided: impl Iterator<Item = (&'r str, usize)>) -> BTreeMap<&'r str, usize> {
     let all: BTreeSet<(&str, usize)> = sided.collect();
     all.iter().copied().filter(|(what, side)| !all.contains(&(what, 1 - side))).collect()

@@ -50,8 +50,8 @@ pub(super) async fn reassign_facts(
     facts::move_alerts(tx, &Vec::from_iter(alerts)).await
 }
 
-/// Updates the person keys of the uncovered members that a household fact lists. Returns the newly encrypted body, or `None`
-/// if nothing changed.
+/// Rewrites the person keys in the `members` list of a household's stored supervision data, for members whose event moved to
+/// the other person. Returns the newly encrypted body, or `None` if nothing changed.
 fn rekey_uncovered_members(
     keys: &IdentityKeys,
     fact: &facts::LinkedFact,

@@ -37,8 +37,8 @@ pub(super) async fn reassign_memberships(
     Ok(created)
 }
 
-/// Merges back the households that a split created. A description keeps its household permanently, so no later record would
-/// do this.
+/// Merges the households that the person split with ID `split` created back into their original households, if they still share
+/// a member. A source's family record keeps its household permanently, so no later update would do this.
 pub(in crate::index) async fn rejoin(tx: &mut Tx, split: &str) -> Result<(), Error> {
     for entry in repository::split_households(tx, split).await? {
         let Some((new, old)) = entry.split_once(' ') else { continue };
@@ -53,8 +53,8 @@ pub(in crate::index) async fn rejoin(tx: &mut Tx, split: &str) -> Result<(), Err
     Ok(())
 }
 
-/// Moves the changed descriptions to a new household if they share no member with the remaining ones. Returns the new
-/// household key.
+/// Moves the source family records `sources` out of `household` into a new household, if they share no member with its
+/// remaining family records. Returns the new household's key, or `None` if nothing moved.
 ///
 /// Two persons who each live alone shared one household for as long as they were wrongly merged.
 async fn split_household(

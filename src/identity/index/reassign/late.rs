@@ -29,7 +29,8 @@ pub struct LookupPoint {
 }
 
 impl LookupPoint {
-    /// Reads the current point. Call it before the lookup.
+    /// Reads how far identity decisions have been made and published. Call it before matching a batch of records to persons, so
+    /// that merges and splits made in the meantime can be detected.
     ///
     /// # Errors
     /// The database failed.
@@ -41,7 +42,8 @@ impl LookupPoint {
     }
 }
 
-/// Notes the changes to these persons since the lookup. Call it last in the transaction that stores their records.
+/// Queues the merges and splits that affected `persons` (person keys) since `lookup`, so that they are also applied to the
+/// records now being stored. Call it last in the transaction that stores those records.
 ///
 /// # Errors
 /// The database failed.
@@ -63,7 +65,8 @@ pub struct RetriedMention<'a> {
     pub since: i64,
 }
 
-/// Notes the merges because of which an earlier attempt may have sent these events under other keys.
+/// For redelivered events, finds merges that may have happened since an earlier attempt sent the events with now retired person
+/// keys, and queues those merges to be published again.
 ///
 /// # Errors
 /// The database failed.
@@ -91,7 +94,8 @@ pub async fn note_retried(tx: &mut Tx, mentions: &[RetriedMention<'_>], lookup: 
     note(tx, merges.iter().map(|merge| merge.retired_key.as_str()).collect(), LookupPoint { revision: first - 1, ..lookup }).await
 }
 
-/// Processes the oldest notes. A note whose facts cannot be decrypted goes to the end of the queue, so that it blocks no others.
+/// Reassigns events that were stored only after their person was merged or split, working through the oldest queued notes of
+/// such cases. A note whose supervision data cannot be decrypted goes to the end of the queue, so that it blocks no others.
 pub(crate) async fn process_notes(store: &Store, keys: &IdentityKeys) -> Result<(), Error> {
     let mut result = Ok(());
     for id in repository::due_note_ids(store, MAX_NOTES_PER_PASS).await? {

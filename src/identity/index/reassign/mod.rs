@@ -63,8 +63,9 @@ pub(super) struct ReassignedEvents {
     pub new_households: Vec<String>,
 }
 
-/// Gives each of two persons the events, facts and households of their records. Returns the result for both directions: from
-/// `kept` to `new`, and back.
+/// After source records moved between persons `kept` and `new`, gives each the events, supervision facts and household
+/// memberships of the records that they now own. Returns the events that belong only to `new`, then those that belong only to
+/// `kept`.
 pub(super) async fn reassign(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: &str) -> Result<[ReassignedEvents; 2], Error> {
     // Lock in the same order as a router: first the facts, then their links, alerts and events.
     versions::facts::lock_for_persons(tx, [kept, new].into_iter().collect()).await?;
@@ -77,7 +78,8 @@ pub(super) async fn reassign(tx: &mut Tx, keys: &IdentityKeys, kept: &str, new: 
     Ok(reassigned)
 }
 
-/// Reassigns the data of records that were relinked automatically, and announces the move as a split.
+/// After source records were relinked automatically from person `old` to `new`, moves their events, supervision facts and
+/// household memberships too, and adds a split event to the outbox. `event_id` is the event that caused the move.
 pub(super) async fn reassign_and_announce(
     tx: &mut Tx,
     keys: &IdentityKeys,
@@ -93,7 +95,8 @@ pub(super) async fn reassign_and_announce(
     Ok(())
 }
 
-/// Adds a split to the outbox, with the list of events that it moves. Returns the ID of the split.
+/// Adds a person split from `old` to `new` to the outbox, with the IDs of the `events` that move. Returns the split's change
+/// ID, which starts with `kind` (`split` or `moved`). `event_id` is the cause.
 pub(super) async fn announce(
     tx: &mut Tx,
     kind: &str,

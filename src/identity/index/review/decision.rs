@@ -27,7 +27,7 @@ pub enum Answer {
 }
 
 impl Answer {
-    /// Returns the name of the answer in the ledger.
+    /// Returns the name under which the answer is stored and written to the audit log, such as `accepted`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Accept => "accepted",
@@ -98,8 +98,8 @@ impl StoreIndex {
         Box::pin(self.open_followups(tx, &item)).await.map(|()| item)
     }
 
-    /// Opens follow-up tasks for ID numbers that the answer left unresolved. Only an unscored task is a ruling on its
-    /// record's statement.
+    /// Opens further review tasks for ID numbers that are still disputed after the answer to `item`. The answer counts as a
+    /// ruling on the source record's attributes only if `item` has no match score.
     async fn open_followups(&self, tx: &mut Tx, item: &ReviewTask) -> Result<(), Fault> {
         let mut persons = vec![&item.person_key, &item.other_key];
         if let Some(parted) = &item.parted {
@@ -110,7 +110,8 @@ impl StoreIndex {
         self.open_followup_reviews(tx, &persons, judged).await
     }
 
-    /// Merges the task's two persons and accepts the record's statement. Returns the record's person.
+    /// Merges the review task's two persons, if there are two, and makes the reviewed attributes the source record's current
+    /// ones. Returns the key of the record's person. `despite` merges them even if they are marked as different.
     pub(in crate::index) async fn accept(&self, tx: &mut Tx, item: &mut ReviewTask, despite: bool) -> Result<PersonKey, Fault> {
         let mut key = item.person_key.clone();
         if !item.is_about_one() {
@@ -124,7 +125,8 @@ impl StoreIndex {
         Ok(key)
     }
 
-    /// Also accepts the person's other open tasks about the same new ID number, and returns them.
+    /// Accepts the other open review tasks in which source records of person `key` changed to the same new ID number as in
+    /// `item`, and returns them. Skips the obsolete tasks in `stale`.
     async fn accept_alike(
         &self,
         tx: &mut Tx,
@@ -149,8 +151,8 @@ impl StoreIndex {
         Ok(waiting.into_iter().map(|(_, one)| one).collect())
     }
 
-    /// Makes the reviewed statement the record's current one, unless it was already in effect and a later one has replaced
-    /// it.
+    /// Makes the attributes under review the source record's current ones, unless they were already in effect and a later
+    /// version has replaced them.
     async fn adopt(&self, tx: &mut Tx, item: &ReviewTask) -> Result<(), Error> {
         let now = decision_lock::next_timestamp(tx).await?;
         // A changed or dropped number has not been in effect since the task opened, even if the record gave it earlier.

@@ -69,13 +69,14 @@ enum ReviewSubject {
 }
 
 impl OpenReview {
-    /// Returns whether the record's latest version must be read. If not, only its deletion matters.
+    /// Returns whether the review task concerns one value, such as a name or ID number, so that the source record's latest
+    /// version must be checked for it. If not, only the record's deletion makes the task obsolete.
     pub fn is_about_a_value(&self) -> bool {
         !matches!(self.subject, ReviewSubject::Record)
     }
 
-    /// Returns whether a later version of the record makes the task obsolete. A version without any ID number does not
-    /// contradict the new number.
+    /// Returns why `record`, a later version of the source record, makes this review task obsolete, or `None` if the task still
+    /// applies. A version without any ID number does not contradict the new number.
     pub fn obsolete_reason(&self, record: &Value) -> Option<ObsoleteReason> {
         let gives = |number: &str| has(record, &|text| normalise_number(text) == number);
         match &self.subject {

@@ -38,7 +38,7 @@ pub struct FieldComparison {
 }
 
 impl ReviewSides {
-    /// Compares the two sides field by field. Values are masked unless `plain` is set.
+    /// Compares the source records of the review task's two persons field by field. Values are masked unless `plain` is set.
     pub fn compare(&self, plain: bool) -> Vec<FieldComparison> {
         let scored = |field: &str| self.item.fields.as_array().into_iter().flatten().find(|scored| scored["field"] == field);
         let compare = |field: &'static str| {
@@ -62,7 +62,8 @@ impl ReviewSides {
     }
 }
 
-/// Returns the distinct values of a field in one side's records, sorted.
+/// Returns the sorted, distinct values of a field in the source records of one person under review. They are masked unless
+/// `plain` is set.
 fn values(side: &[SourceRecord], field: &str, plain: bool) -> Vec<String> {
     let mut values: Vec<String> =
         side.iter().filter_map(|record| display_values(&record.attributes, plain).remove(field)).collect();
@@ -72,7 +73,8 @@ fn values(side: &[SourceRecord], field: &str, plain: bool) -> Vec<String> {
 }
 
 impl StoreIndex {
-    /// Loads a review task with the records of both sides.
+    /// Loads a review task with the source records of both its persons. For a task about one person, the second side is the
+    /// record version that awaits review.
     ///
     /// # Errors
     /// The task is unknown, or the database failed.
@@ -103,7 +105,8 @@ impl StoreIndex {
         self.can_assign_number(item, from, to).await
     }
 
-    /// Loads the pending statement of the record that contradicts its own person, dated to when the task opened.
+    /// Loads the source record version that awaits review because it contradicts the person it is linked to. The result is
+    /// dated to when the task opened.
     async fn pending_record(&self, item: &ReviewTask) -> Result<Vec<SourceRecord>, Error> {
         let rows = repository::pending_statements(&self.store, &item.said_id, &item.reference_id).await?;
         let mut records = Vec::new();

@@ -13,7 +13,8 @@ use db::Tx;
 use errors::Fault;
 use model::event::unlike_numbers;
 
-/// Computes the stamp of a review task's page.
+/// Hashes the persons and source records shown on a review task's page. The answer carries this fingerprint, so that concurrent
+/// changes are detected.
 pub(super) fn of(rows: &[repository::ShownItem]) -> String {
     let records: BTreeSet<[&str; 3]> =
         rows.iter().map(|row| [&row.statement_id, &row.person_key, &row.id].map(String::as_str)).collect();
@@ -21,7 +22,8 @@ pub(super) fn of(rows: &[repository::ShownItem]) -> String {
 }
 
 impl StoreIndex {
-    /// Takes the decision lock until the transaction ends, and checks that the task still matches `stamp`.
+    /// Takes the identity decision lock until the transaction ends, and checks that review task `id` is unchanged since the
+    /// reviewer saw it. `stamp` is the fingerprint of the page that was shown.
     ///
     /// # Errors
     /// The task's persons have changed, the task was decided meanwhile, or the database failed.

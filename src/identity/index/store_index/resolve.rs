@@ -32,7 +32,8 @@ const MAX_ATTEMPTS: u32 = 20;
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
 
 impl StoreIndex {
-    /// Makes one attempt to decide and write a batch, holding the decision lock.
+    /// Makes one attempt to match a batch of queries to persons and commit the result, holding the identity decision lock.
+    /// Returns one resolution per query. The caller retries on `Error::Conflict`.
     async fn attempt(
         &self,
         normalised: &[(&NormalisedQuery, Arc<Statement>)],
@@ -80,8 +81,8 @@ impl StoreIndex {
             .collect())
     }
 
-    /// Resolves queries read-only, among the persons found by reference or ID number. Returns `None` if that would create or
-    /// merge persons.
+    /// Matches queries to existing persons, found by source reference or ID number, without writing anything. Returns `None` if
+    /// matching would have to create or merge persons.
     async fn look_up(&self, normalised: &[&NormalisedQuery]) -> Result<Option<Vec<Resolution>>, Error> {
         if normalised.is_empty() {
             return Ok(Some(Vec::new()));

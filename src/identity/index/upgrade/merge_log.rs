@@ -48,7 +48,8 @@ impl StoreIndex {
         repository::insert_merge_log(tx, &entries).await
     }
 
-    /// Returns the log entries for a person's records and for the ID numbers that moved with them.
+    /// Reconstructs which of a person's source records and ID numbers each of `changes` (past merges and splits) moved, as
+    /// entries for the merge log.
     async fn record_log_entries(&self, tx: &mut Tx, key: &PersonKey, changes: &[Change]) -> Result<LogEntries, Error> {
         let (history, numbers) = (repository::statement_history(tx, key).await?, repository::number_origins(tx, key).await?);
         let (moved, records) =
@@ -87,8 +88,8 @@ impl StoreIndex {
         Ok(entries)
     }
 
-    /// Returns the two keys that a review task was opened for. Merges have overwritten them, but the task's ID was derived from
-    /// them.
+    /// Returns the two person keys that a review task was opened for, or `None` if they cannot be recovered. Merges have
+    /// overwritten them, but the task's ID was derived from them.
     async fn original_sides(&self, tx: &mut Tx, task: &PastTask) -> Result<Option<[String; 2]>, Error> {
         let Some(sealed) = &task.sealed else { return Ok(None) };
         let number = self.context.open(task.statement_id.as_str(), sealed)?.number.map(|number| number.hash).unwrap_or_default();
@@ -102,15 +103,15 @@ impl StoreIndex {
     }
 }
 
-/// Returns whether a review task was open at the time of a change. The answer that caused a merge has a time just before it, and
-/// counts too.
+/// Returns whether a review task was open at the time of a merge or split. The task whose answer caused the merge was closed
+/// just before it, and counts too.
 fn was_open(task: &PastTask, change: &Change) -> bool {
     let is_answer = task.decision == "accepted" && task.event_id.as_str() == change.event_id;
     task.opened_at <= change.at && (task.closed_at == 0 || task.closed_at >= change.at || is_answer)
 }
 
-/// Returns pairs of a split that created a key and a record that it moved, judging by the events filed under that key. An event
-/// that updated several records is inconclusive.
+/// Returns (split ID, source record ID) for each record that a split moved to a newly created person, judging by the events
+/// stored under that person. An event that updated several records is inconclusive.
 async fn records_moved_by_splits(
     tx: &mut Tx,
     changes: &[Change],
@@ -138,7 +139,8 @@ async fn records_moved_by_splits(
     Ok(moved)
 }
 
-/// Returns the changes that moved an item which started under the key `first`. `is_moved_by` says which splits moved it.
+/// Returns the merges and splits that moved a source record or review task away from its original person key `first`, in order.
+/// `is_moved_by` says whether a given split moved it.
 fn change_path<'c>(changes: &'c [Change], first: &str, is_moved_by: impl Fn(&Change) -> bool) -> Vec<&'c Change> {
     let (mut key, mut path) = (first, Vec::new());
     for change in changes {
@@ -152,8 +154,8 @@ fn change_path<'c>(changes: &'c [Change], first: &str, is_moved_by: impl Fn(&Cha
     path
 }
 
-/// Returns the merges that moved an ID number: those that moved every record that may have given it first. Stops at a split,
-/// after which the number may have stayed behind.
+/// Returns the merges from time `since` onwards that moved an ID number: those that moved every source record that may have
+/// introduced it. Stops at a split, after which the number may have stayed behind.
 fn merges_moving_number(mut sources: Vec<NumberSource<'_>>, since: i64) -> Vec<&Change> {
     if sources.iter().any(|source| source.is_first) {
         sources.retain(|source| source.is_first);

@@ -46,8 +46,8 @@ pub(super) fn statements<'b>(batch: &'b Batch<'_>, context: &MatchContext) -> Re
     distinct.into_iter().map(|(id, statement)| Ok(NewStatement { id, sealed: context.seal(&statement.attributes)? })).collect()
 }
 
-/// Returns the link rows of the known or the new records. A record that appears twice in the batch is inserted by its first
-/// link and updated to its last statement.
+/// Returns the rows that link the batch's source records to persons: for already stored records if `is_known`, otherwise for
+/// new ones. A record that appears twice in the batch is inserted by its first link and updated to its last attributes.
 pub(super) fn links<'b>(batch: &'b Batch<'_>, is_known: bool) -> Vec<RecordLink<'b>> {
     let wanted = batch.links.iter().filter(|link| link.is_known == is_known);
     let last: BTreeMap<&str, &Link<'_>> = wanted.map(|link| (link.assertion.id, link)).collect();
@@ -64,10 +64,11 @@ pub(super) fn links<'b>(batch: &'b Batch<'_>, is_known: bool) -> Vec<RecordLink<
     rows.collect()
 }
 
-/// Returns the rows of the statement history. For a repeated statement the first event counts.
+/// Returns the history rows for each version of a source record's attributes in the batch. For repeated attributes the first
+/// event counts.
 ///
-/// A statement superseded within the batch is dated one millisecond earlier, because undoing an answer finds the latest one
-/// by time alone.
+/// A version superseded within the batch is dated one millisecond earlier, because undoing a review answer finds the latest
+/// version by time alone.
 pub(super) fn history_rows<'b>(batch: &'b Batch<'_>) -> Vec<NewHistoryEntry<'b>> {
     let last: BTreeMap<&str, &String> = batch.links.iter().map(|link| (link.assertion.id, &link.statement.id)).collect();
     let at = |link: &Link<'_>| batch.now - i64::from(*last[link.assertion.id] != link.statement.id);
@@ -85,7 +86,8 @@ pub(super) fn history_rows<'b>(batch: &'b Batch<'_>) -> Vec<NewHistoryEntry<'b>>
     rows
 }
 
-/// Returns a row of person key, statement ID and final remark for each statement whose doubt changed.
+/// Returns the rows that set or clear the warning "ID number held by another name", for the source records whose status changed
+/// in the batch. The last change wins.
 pub(super) fn number_remark_rows<'b>(batch: &'b Batch<'_>) -> Vec<NumberRemark<'b>> {
     let all =
         batch.doubt_changes.iter().map(|(person, statement, is_doubted)| ((&batch.person(*person).key, statement), *is_doubted));
@@ -106,7 +108,7 @@ pub(super) fn surnames<'b>(batch: &'b Batch<'_>) -> Vec<NewSurname<'b>> {
     batch.surnames.new.iter().map(|(number_hash, surname)| NewSurname { number_hash, surname }).collect()
 }
 
-/// Returns the last holder of each ID number that was transferred.
+/// Returns a row with the final holder of each ID number that the batch transferred between persons.
 pub(super) fn transfers<'b>(batch: &'b Batch<'_>) -> Vec<NumberTransfer<'b>> {
     let last: BTreeMap<_, _> = batch.transfers.iter().map(|(number, [_, to])| (number, &batch.person(*to).key)).collect();
     last.into_iter().map(|(hash, to)| NumberTransfer { hash, to: to.as_str() }).collect()
@@ -132,7 +134,7 @@ pub(super) fn numbers<'b>(batch: &'b Batch<'_>, context: &MatchContext) -> Resul
     Ok(rows)
 }
 
-/// Returns the rows of the stored statements that move to another person.
+/// Returns a row for each stored statement (a source record's attributes) that the batch moves to another person.
 pub(super) fn moved<'b>(batch: &'b Batch<'_>) -> Vec<StatementMove<'b>> {
     let rows = batch.moves_of_stored_persons().map(|moved| {
         let (from, to) = (&batch.person(moved.from).key, &batch.person(moved.to).key);
@@ -141,8 +143,8 @@ pub(super) fn moved<'b>(batch: &'b Batch<'_>) -> Vec<StatementMove<'b>> {
     rows.collect()
 }
 
-/// Returns the rows of the stored persons that were merged. A person created and merged within this batch was never visible
-/// and needs none.
+/// Returns a row with the retired and surviving key for each stored person whom the batch merged, dated `at`. A person created
+/// and merged within this batch was never visible and needs none.
 pub(super) fn retired<'b>(batch: &'b Batch<'_>, at: i64) -> Vec<Retirement<'b>> {
     let seen = batch.merges.iter().filter(|(retired, _)| !batch.states[*retired as usize].is_new);
     let rows = seen.map(|(retired, query)| {
@@ -157,8 +159,8 @@ pub(in crate::index) fn review_id(context: &MatchContext, parts: &[&str]) -> Str
     hex::encode(&context.keys.hash(b"review", parts)[..16])
 }
 
-/// Builds the row of a review task. Its ID is derived from the question, so the same question is asked only once, whatever
-/// the answer was.
+/// Builds the database row of a review task. Its ID is derived from the reason and from the persons or record concerned, so the
+/// same task is opened only once, whatever the answer was.
 pub(super) fn review_row(batch: &Batch<'_>, review: &PendingReview<'_>, context: &MatchContext) -> NewReview {
     let (person, other) = (&batch.person(review.person).key, &batch.person(review.other).key);
     let hash = review.statement.number.as_ref().map_or("", |number| &number.hash);

@@ -11,8 +11,8 @@ use crate::index::{
 use crate::repository;
 use db::{Error, Store};
 
-/// Returns the secondary numbers of the holders of `held`, each with the index of the held number. One of the holder's records
-/// must give it, and it must not resolve to anyone else.
+/// For the holders of the ID numbers `held`, finds additional numbers ending in 000 that appear in their source records and
+/// identify nobody else. Returns (index into `held`, additional number).
 ///
 /// # Errors
 /// The database failed, or a statement cannot be decrypted.
@@ -40,12 +40,13 @@ pub async fn secondary_numbers(store: &Store, keys: &IdentityKeys, held: &[&str]
     Ok(found)
 }
 
-/// Returns the distinct hashes of the numbers that were found.
+/// Returns the distinct keyed hashes of the ID numbers in `found`, as an SQL parameter.
 fn hashes_of(found: &BTreeSet<(usize, String)>, keys: &IdentityKeys) -> db::Rows {
     found.iter().map(|(_, number)| keys.number_hash(number)).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-/// Returns a statement's secondary number. A truncated form of the held number does not count, because it may be a twin's too.
+/// Returns the ID number in a source record's attributes if it is valid, ends in 000 and is not borrowed from someone else. A
+/// truncated form of `held`, the person's main number, does not count, because it may be a twin's too.
 fn secondary_number(attributes: &RawAttributes, held: &str) -> Option<String> {
     let given = attributes.number.as_deref()?;
     let number = with_genuine_zeros(given)?.text().to_owned();

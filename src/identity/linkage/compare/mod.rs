@@ -17,7 +17,7 @@ pub type Level = u8;
 /// Maximum number of levels of a field kind.
 pub const MAX_LEVELS: usize = 12;
 
-/// Returns the names of the similarity levels of a kind, from equal to completely different.
+/// Returns the names of the similarity levels for a field kind, such as a name or a date, from equal to completely different.
 pub fn levels(kind: Kind) -> &'static [&'static str] {
     match kind {
         Kind::Name => &NAME,

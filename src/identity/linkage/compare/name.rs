@@ -82,8 +82,8 @@ pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
     level.max(as_a_relative(one, other)).max(as_a_relative(other, one))
 }
 
-/// Returns the level implied by a kinship term that follows a different spelling of `short` in `long`. The term means the
-/// same as after the identical characters.
+/// Checks whether `long` is a different spelling of `short` followed by a kinship term, and so names a relative. Returns the
+/// low similarity level that this implies, the same as after an identical spelling, or `None` if it is not.
 fn as_a_relative(short: &Name, long: &Name) -> Option<Level> {
     let (name, rest) = long.split_after_prefix(short).filter(|_| !long.chars.starts_with(&short.chars))?;
     let is_hint = matches!(rest, ['子' | '女', ..])
@@ -240,18 +240,18 @@ fn is_in_parts(short: &Name, long: &Name) -> bool {
     parts_of(*rare).any(|parts| parts.chars().chain(rest.iter().copied()).eq(long.chars[at..].iter().copied()))
 }
 
-/// Returns the level for a name that lacks one character. A rare character is penalised less, because old systems cannot
-/// encode it.
+/// Returns the similarity level of two names that differ only in that one lacks the character `missing`. A rare character is
+/// penalised less, because old systems cannot encode it.
 fn missing_one(missing: char) -> Level {
     if missing != WILD && is_rare(missing) { HOMOPHONE } else { DROPPED }
 }
 
-/// Compares a name that contains a placeholder with a longer name. Returns `None` if there is no placeholder or the
-/// surrounding characters sound different.
+/// Returns the similarity level of `short`, a name with a placeholder for unreadable characters, and a longer name. Returns
+/// `None` if there is no placeholder or the surrounding characters sound different.
 ///
 /// A placeholder may stand for two characters. It may stand for more if it is not at the end or the long name has several
-/// parts, but then too little is left to compare (`Some(None)`). At the end of a short name, more characters would be a
-/// kinship term.
+/// parts, but then too little is left to compare (`Some(None)`). At the end of a short name, more characters would be a kinship
+/// term.
 fn compare_around_placeholder(short: &Name, long: &Name) -> Option<Option<Level>> {
     let gap = short.chars.iter().zip(&short.sounds).position(|(c, sound)| *c == WILD && !is_pinyin(*sound))?;
     let after_gap = short.chars.len() - gap - 1;

@@ -94,7 +94,8 @@ fn may_be_twins(left: &[u8], right: &[u8]) -> bool {
     left.len() == right.len() && positions.next().is_some_and(|at| SEQUENCE.contains(&at)) && positions.next().is_none()
 }
 
-/// Compares masked numbers on the positions where both show a digit.
+/// Returns the similarity level of two partly masked ID numbers, using the positions where both show a digit. Returns `None` if
+/// the lengths differ, or if the visible digits agree but are fewer than eight.
 fn compare_masked(left: &[u8], right: &[u8]) -> Option<Level> {
     if left.len() != right.len() {
         return None;

@@ -103,8 +103,8 @@ pub(super) fn addresses(one: &Address, other: &Address) -> Option<Level> {
     }
 }
 
-/// Returns the level of two addresses that share a house or a place, such as a village or street. Without a house number they
-/// must also be `near`.
+/// Returns the similarity level of two addresses in the same house, or in the same village or street. Returns `None` if they
+/// share neither. If a house number is missing, `near` must confirm that they are in the same area.
 fn in_one_place(one: &Address, other: &Address, near: bool) -> Option<Level> {
     let meet = |left: Site, right: Site| match () {
         () if left.place == 0 || left.place != right.place => None,

@@ -13,7 +13,7 @@ use files::text_file;
 pub(super) const NO_ID: &str = "line-";
 
 impl FieldMapping {
-    /// Parses one line. A record without an ID gets one from its line number.
+    /// Parses one line of NDJSON as a person record. A record without an ID gets one from `number`, its line number.
     ///
     /// # Errors
     /// The line is not a JSON object, or a field is not a string, number, boolean or null.

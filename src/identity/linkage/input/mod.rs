@@ -52,8 +52,8 @@ enum Slot {
 }
 
 impl FieldMapping {
-    /// Builds the mapping from the rules' field names and aliases. `mapping` overrides them with comma-separated `field=name`
-    /// pairs.
+    /// Builds the mapping from input field names to matching fields, using the names and aliases in `rules`. `mapping`
+    /// overrides them with comma-separated `field=name` pairs.
     ///
     /// # Errors
     /// A pair has no `=`, or names an unknown field.
@@ -85,8 +85,8 @@ impl FieldMapping {
         Ok(names)
     }
 
-    /// Returns a warning for each `field=name` pair that matched no value. A misspelled name leaves its field empty, and the
-    /// records are linked without it.
+    /// Returns a warning for each user-supplied `field=name` mapping for which no record has a value. A misspelled name leaves
+    /// its field empty, and the records are linked without it.
     pub fn unused_mapping_warnings(&self, raws: &[RawRecord]) -> Vec<Fault> {
         let has = |raw: &RawRecord, slot: Slot| match slot {
             Slot::Id => !raw.id.starts_with(line::NO_ID),
@@ -105,13 +105,14 @@ impl FieldMapping {
         }
     }
 
-    /// Returns the target and rank of an input field name, ignoring case.
+    /// Returns the matching field that an input field name maps to, ignoring case, and the name's rank among that field's
+    /// aliases (lower wins). `None` if the name is unknown.
     fn slot(&self, name: &str) -> Option<(Slot, u8)> {
         let exact = self.slots.get(name).copied();
         exact.or_else(|| self.slots.get(&name.to_lowercase()).copied())
     }
 
-    /// Reads NDJSON. Bad lines are skipped and reported in the result.
+    /// Reads person records from NDJSON, one per line. Invalid lines are skipped and reported in the result.
     ///
     /// # Errors
     /// The input cannot be read, or none of its lines is a valid record.
@@ -159,7 +160,7 @@ impl Input {
         }
     }
 
-    /// Completes the input after its last line.
+    /// Returns the records that were read, after checking that not every line was skipped as invalid.
     ///
     /// # Errors
     /// None of its lines is a valid record.
@@ -205,7 +206,8 @@ fn too_long(number: u64) -> Fault {
     Fault::new(BAD_LINE, "the line is not a valid record").at_row(number).expected("at most 1 MiB per line")
 }
 
-/// Builds the error for a duplicate ID. IDs must be unique, because they identify the records in the result.
+/// Builds the error for a duplicate record ID on line `number`. IDs must be unique, because they identify the records in the
+/// result.
 fn duplicate_id(number: u64) -> Fault {
     let fault = Fault::new(DUPLICATE_ID, "duplicate record id").at_row(number);
     fault.hint("ids must be unique in the file; map another field to record_id with --fields record_id=NAME")

@@ -19,7 +19,8 @@ const MIN_BITS: f32 = 0.5;
 const MONTH: f32 = 3.0;
 
 impl Scorer {
-    /// Compares one field and returns the level and weight of the best pair of values, or `None` if nothing can be compared.
+    /// Compares one field of two records or persons. Returns the similarity level and match weight in bits of the best pair of
+    /// values, or `None` if nothing can be compared. `index` is the position of `field` in the rules.
     pub(super) fn field(
         &self,
         index: usize,
@@ -76,7 +77,7 @@ impl Scorer {
         best
     }
 
-    /// Returns whether an ID number of either side encodes this birth date.
+    /// Returns whether an ID number of `one` or `other` encodes the birth date `day`.
     pub(in super::super) fn number_confirms_date(&self, day: &Value, one: &impl HasFields, other: &impl HasFields) -> bool {
         let gives = |value: &Value| match (value, day) {
             (Value::Number(number), Value::Date(day)) => number.birth.is_some() && number.birth == day.date(),
@@ -85,8 +86,8 @@ impl Scorer {
         self.number.is_some_and(|number| one.each(number).any(gives) || other.each(number).any(gives))
     }
 
-    /// Returns the level of two dates in the same year if one is a 1 July confirmed by an ID number. That date is no
-    /// placeholder, so the two really differ.
+    /// Returns the similarity level of two birth dates in the same year if one is a 1 July that an ID number confirms,
+    /// otherwise `None`. That 1 July is no placeholder, so the dates really differ.
     fn against_midyear(&self, [left, right]: [&Value; 2], one: &impl HasFields, other: &impl HasFields) -> Option<Level> {
         let (Value::Date(first), Value::Date(second)) = (left, right) else { return None };
         let (given, vague, exact) = if first.is_vague() { (left, first, second) } else { (right, second, first) };
@@ -95,16 +96,16 @@ impl Scorer {
         is_real.then_some(if days <= MAX_LUNAR_OFFSET_DAYS { NEAR } else { YEAR })
     }
 
-    /// Returns whether a valid ID number of `holder` encodes the birth date that `other`, who has no number, gives. The
-    /// holder's stated date is ignored, because it is often the lunar one.
+    /// Returns whether a valid ID number of `holder` encodes `day`, the birth date of `other`, who has no ID number. The
+    /// holder's stated birth date is ignored, because it is often the lunar one.
     fn number_overrides_date(&self, holder: &impl HasFields, other: &impl HasFields, day: &Value) -> bool {
         let (Some(field), Value::Date(day)) = (self.number, day) else { return false };
         let gives = |value: &Value| matches!(value, Value::Number(number) if number.class.is_evidence() && number.birth.is_some_and(|born| Some(born) == day.date()));
         other.each(field).next().is_none() && holder.each(field).any(gives)
     }
 
-    /// Returns the weight in bits of two values at a level, adjusted for term frequency. `own` gives the number of records
-    /// with each value on its own side.
+    /// Returns the match weight in bits of two field values at a similarity level, adjusted so that rare values count more.
+    /// `own` returns how many records of each compared person have that person's value.
     fn bits(&self, index: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
         let weights = &self.weights.bits[index];
         let bits = match (left, right, level) {
@@ -130,7 +131,8 @@ impl Scorer {
     }
 }
 
-/// Combines two comparisons of one field. Usually the one with the greater weight wins.
+/// Combines two (similarity level, match weight) results for one field. The greater weight wins, but for a name the best level
+/// and the greatest weight are taken separately.
 fn stronger_comparison(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (Level, f32) {
     match kind {
         // Keep the best level too, so that a heavier spelling does not hide a closer name match from the vetoes.
@@ -140,8 +142,8 @@ fn stronger_comparison(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (L
     }
 }
 
-/// Returns whether two addresses only agree because one lacks the county or house number, which both persons have in other
-/// addresses.
+/// Returns whether the addresses in `pair` agree at `level` only because one lacks the county or house number, while both
+/// persons also have addresses that include it.
 fn hides_two_homes(field: usize, level: Level, pair: [&Value; 2], one: &impl HasFields, other: &impl HasFields) -> bool {
     let [Value::Address(left), Value::Address(right)] = pair else { return false };
     let both_have = |predicate: &dyn Fn(&Address) -> bool| {
@@ -155,8 +157,8 @@ fn hides_two_homes(field: usize, level: Level, pair: [&Value; 2], one: &impl Has
     })
 }
 
-/// Returns whether a truncated ID number only agrees because it fits both twins, while their other, masked numbers show that
-/// they differ.
+/// Returns whether two ID numbers nearly agree only because a truncated number fits both of two twins, while the persons'
+/// other, masked numbers show that they differ.
 fn hides_two_numbers(
     field: usize,
     level: Level,

@@ -82,7 +82,8 @@ impl Scorer {
         }
     }
 
-    /// Scores the evidence that two sides are the same person. The ID number is ignored unless `with_number` is set.
+    /// Scores the evidence that two records or persons are the same person. The ID number is ignored unless `with_number` is
+    /// set.
     pub fn score(&self, one: &impl HasFields, other: &impl HasFields, with_number: bool) -> Score {
         let mut score = Score::default();
         for (index, field) in self.rules.fields.iter().enumerate() {
@@ -102,7 +103,8 @@ impl Scorer {
         score
     }
 
-    /// Returns whether the names veto a match and no equal ID number overrides that, as for most persons who live together.
+    /// Returns whether the names of two records or persons differ enough to veto a match, and no equal ID number overrides
+    /// that. This is so for most persons who live together.
     pub fn have_other_names(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(index) = self.rules.of_kind(Kind::Name) else { return false };
         let field = &self.rules.fields[index];
@@ -110,8 +112,8 @@ impl Scorer {
             && !self.have_one_number(one, other)
     }
 
-    /// Returns whether both sides give the same ID number, trusted or not. A 15-digit number equals its 18-digit form,
-    /// although it is weaker evidence.
+    /// Returns whether two records or persons have the same ID number, trusted or not. A 15-digit number equals its 18-digit
+    /// form, although it is weaker evidence.
     pub(super) fn have_one_number(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         self.number.is_some_and(|number| one.each(number).any(|left| other.each(number).any(|right| left.term() == right.term())))
     }
@@ -152,7 +154,8 @@ pub(super) fn is_partial_name(value: &Value) -> bool {
     matches!(value, Value::Name(name) if name.is_surname() || name.is_partial())
 }
 
-/// Returns the hashes of the strong ID numbers of a record or person.
+/// Returns the hashes of the valid resident ID numbers and other document numbers of a record or person. `field` is the index
+/// of the ID number field.
 pub fn strong(field: usize, one: &impl HasFields) -> impl Iterator<Item = u64> {
     proven(field, one).map(Value::term)
 }
@@ -162,7 +165,8 @@ pub(super) fn proven(field: usize, one: &impl HasFields) -> impl Iterator<Item =
     one.each(field).filter(|value| form(value).is_some())
 }
 
-/// Returns the document type of a strong number, or `None` for any other value.
+/// Returns the document type code of a valid resident ID number (0) or of another document's number. Returns `None` for any
+/// other value.
 fn form(value: &Value) -> Option<u16> {
     match value {
         Value::Number(number) if matches!(number.class, Class::Strong | Class::Document) => Some(number.form),
@@ -170,7 +174,8 @@ fn form(value: &Value) -> Option<u16> {
     }
 }
 
-/// Returns whether both sides have strong numbers of one document type, but none of that type in common.
+/// Returns whether two records or persons both have valid numbers of the same document type, but none of that type in common.
+/// `field` is the index of the ID number field.
 pub fn two_numbers(field: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     let is_other = |left: &Value| {
         let of_form = |value: &&Value| form(value) == form(left);

@@ -29,8 +29,8 @@ pub enum NumberTrust {
 }
 
 impl Scorer {
-    /// Returns whether a name under a person's reference belongs to someone else. An equal ID number outweighs any name
-    /// difference, and an equal birth date outweighs a small one.
+    /// Returns whether two records with the same key in a source system are about different persons, because their names
+    /// differ. An equal ID number outweighs any name difference, and an equal birth date outweighs a small one.
     pub fn is_other_person(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(index) = self.rules.of_kind(Kind::Name) else { return false };
         let (field, score) = (&self.rules.fields[index], self.score(one, other, true));
@@ -39,7 +39,8 @@ impl Scorer {
         !has_number && (is(&field.clash) || (is(&field.veto) && !self.birth_date_supports_link(&score)))
     }
 
-    /// Returns how far an equal ID number can be trusted, given the other fields.
+    /// Returns how far a shared ID number proves that two records or persons are the same, judging by their names and other
+    /// fields.
     pub fn number_trust(&self, one: &impl HasFields, other: &impl HasFields) -> NumberTrust {
         let mut trust = NumberTrust::Sure;
         let (mut against, mut is_uninformative) = (false, false);
@@ -82,8 +83,9 @@ impl Scorer {
         one.stated(date).flat_map(levels).min() >= Some(YEAR)
     }
 
-    /// Returns whether two sides share nothing but a document number: their names in two scripts do not sound alike, they
-    /// live in different counties, and they share no birth date or phone.
+    /// Returns whether two records or persons who share a document number have nothing else in common: their names in two
+    /// scripts do not sound alike, they live in different counties, and they share no birth date or phone. `name` is the name
+    /// field's index.
     fn share_a_document_alone(&self, name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
         let level = |kind: Kind| {
             let index = self.rules.of_kind(kind)?;
@@ -96,8 +98,8 @@ impl Scorer {
             && level(Kind::Phone) != Some(0)
     }
 
-    /// Returns whether both sides give the same made-up, example or widely shared ID number. Among the many persons who give
-    /// one, some names differ by only one character.
+    /// Returns whether two records or persons share a made-up, example or widely used ID number. Among the many persons who use
+    /// such a number, some names differ by only one character.
     fn share_a_made_up_number(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let is_made_up = |value: &&Value| match value {
             Value::Number(it) => it.may_be_made_up() || EXAMPLE_NUMBERS.contains(&it.text()) || self.common.contains(&it.term()),

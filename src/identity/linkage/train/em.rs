@@ -25,8 +25,8 @@ pub(super) struct Probabilities {
 }
 
 impl Probabilities {
-    /// Returns the initial probabilities. A field that `prior` has with the same name and levels takes its m from there. Other
-    /// fields assume that two records of one person mostly agree.
+    /// Returns the initial probabilities for training. A field that `prior` has with the same name and levels takes its m
+    /// (probabilities for records of one person) from there. Other fields assume that such records mostly agree.
     pub(super) fn start(rules: &Rules, prior: &Model) -> Self {
         let mut m = vec![[0.0; MAX_LEVELS]; rules.fields.len()];
         for (row, field) in m.iter_mut().zip(&rules.fields) {
@@ -48,7 +48,8 @@ impl Probabilities {
         Self { u: m.clone(), m }
     }
 
-    /// Estimates u from random pairs. `share` is the fraction of all pairs that are the same person.
+    /// Estimates the u probabilities (how records of different persons compare) from random record pairs. `share` is the
+    /// fraction of all pairs that are the same person.
     pub(super) fn learn_u(&mut self, rules: &Rules, random: &Patterns, share: f64) {
         let fields: Vec<usize> = (0..rules.fields.len()).collect();
         let weighed = random.sorted().into_iter().map(|(pattern, count)| {
@@ -58,14 +59,15 @@ impl Probabilities {
         self.u = shares_of(rules, weighed.collect::<Vec<_>>().iter(), &fields);
     }
 
-    /// Copies the m probabilities of the given fields from `m`.
+    /// Replaces the m probabilities (how two records of one person compare) of `fields` with those in `m`.
     pub(super) fn take_m(&mut self, m: &Table, fields: &[usize]) {
         for field in fields {
             self.m[*field] = m[*field];
         }
     }
 
-    /// Returns the posterior probability that a pair with this pattern is the same person.
+    /// Returns the probability that two records are the same person, given their similarity levels in `fields`. `share` is the
+    /// prior probability.
     fn posterior(&self, pattern: &Pattern, fields: &[usize], share: f64) -> f64 {
         let (mut one, mut two) = (share, 1.0 - share);
         for field in fields {
@@ -78,8 +80,8 @@ impl Probabilities {
         if one + two > 0.0 { one / (one + two) } else { 0.0 }
     }
 
-    /// Returns the estimated number of matching pairs and their patterns. Counts only patterns without a veto whose posterior
-    /// over `fields` is at least `min_posterior`.
+    /// Returns the estimated number of record pairs in `all` that are the same person, and their comparison patterns. Counts
+    /// only patterns without a veto whose match probability, judged by `fields`, is at least `min_posterior`.
     pub(super) fn certain(&self, rules: &Rules, all: &Patterns, fields: &[usize], min_posterior: f64) -> (f64, Patterns) {
         let (mut found, mut certain) = (0.0, Patterns::default());
         for (pattern, count) in all.sorted() {
@@ -95,7 +97,8 @@ impl Probabilities {
     }
 }
 
-/// Runs EM to fit the m of the given fields with u fixed. Returns m and the estimated number of matching pairs.
+/// Runs expectation-maximisation to fit the m probabilities (for records of one person) of `fields`, with u fixed. `start` is
+/// the initial guess for the share of matching pairs. Returns m and the estimated number of matching pairs.
 pub(super) fn maximise(probabilities: &Probabilities, patterns: &Patterns, fields: &[usize], start: f64) -> (Table, f64) {
     let sorted = patterns.sorted();
     let total: f64 = sorted.iter().map(|(_, count)| count).sum();
@@ -132,7 +135,8 @@ fn normalise(row: &mut [f64; MAX_LEVELS], prior: &[f64; MAX_LEVELS], prior_weigh
     }
 }
 
-/// Returns the relative frequency of each level in the patterns.
+/// Returns, for each of `fields`, the smoothed relative frequency of each similarity level among the record pairs in
+/// `patterns`.
 pub(super) fn shares(rules: &Rules, patterns: &Patterns, fields: &[usize]) -> Table {
     shares_of(rules, patterns.sorted().iter(), fields)
 }
@@ -172,12 +176,13 @@ impl Sums {
         }
     }
 
-    /// Returns the number of matching pairs behind the best supported field.
+    /// Returns the largest number of matching record pairs that went into the estimate for any one field.
     pub(super) fn max_weight(&self) -> f64 {
         self.weights.iter().copied().fold(0.0, f64::max)
     }
 
-    /// Writes the averaged m to `chances`. A field that no key left free for estimation keeps its previous values.
+    /// Writes the m probabilities, averaged over the blocking keys, to `chances`. A field that could not be estimated under any
+    /// blocking key keeps its previous values.
     pub(super) fn into_m(self, chances: &mut Probabilities) {
         for ((row, weight), slot) in self.m.iter().zip(self.weights).zip(&mut chances.m) {
             if weight > 0.0 {

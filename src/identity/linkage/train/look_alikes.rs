@@ -23,7 +23,8 @@ const TYPOS_PER_TWIN_PAIR: usize = 20;
 /// A birthplace and birth date with more spellings than this belong to a placeholder number.
 const MAX_NAMES: usize = 64;
 
-/// Returns the learned look-alike pairs as sorted two-character strings.
+/// Learns from `records` which pairs of characters are often confused in names, and returns them as sorted two-character
+/// strings.
 pub(super) fn look_alikes(rules: &Rules, records: &[Record]) -> Vec<String> {
     let (mut typos, mut twins) = (FxHashMap::<_, FxHashSet<&[u8]>>::default(), FxHashMap::<_, FxHashSet<&[u8]>>::default());
     for born in born_together(rules, records).values().filter(|born| born.len() <= MAX_NAMES) {

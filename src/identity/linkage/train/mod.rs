@@ -38,8 +38,8 @@ const ENOUGH_RECORDS: usize = 10_000;
 /// Posterior probability from which a pair counts as the same person.
 const CERTAIN: f64 = 0.99;
 
-/// Trains a model on records [as stated](Record::as_stated), because values derived from an ID number would always agree with
-/// it. Without `version`, the model is named after the rules version and a hash of its contents.
+/// Trains a matching model on records [as stated](Record::as_stated), without values derived from an ID number, which would
+/// always agree with it. Without `version`, the model is named after the rules version and a hash of its contents.
 ///
 /// # Errors
 /// There are too few records, or too few pairs of the same person.
@@ -84,7 +84,8 @@ pub fn fit(rules: &Rules, records: &[Record]) -> Result<Model, Fault> {
     }
 }
 
-/// Estimates m from pairs that share a strong ID number. Returns the fraction of all pairs that are the same person.
+/// Estimates the m probabilities (how two records of one person compare) from record pairs that share a strong ID number, and
+/// stores them in `probabilities`. Returns the fraction of all pairs that are the same person.
 fn by_anchors(rules: &Rules, sample: &Sample, probabilities: &mut Probabilities) -> f64 {
     let number = sample.number;
     let others: Vec<usize> = (0..rules.fields.len()).filter(|field| Some(*field) != number).collect();
@@ -144,7 +145,8 @@ fn round(probability: f64) -> f64 {
 }
 
 impl Sample {
-    /// Returns the patterns of all blocking keys combined.
+    /// Returns the comparison patterns (one similarity level per field) of the sampled record pairs, summed over all blocking
+    /// keys.
     fn all(&self) -> Patterns {
         let mut all = Patterns::default();
         for patterns in &self.by_key {

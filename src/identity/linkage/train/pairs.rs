@@ -87,7 +87,8 @@ impl Sample {
     }
 }
 
-/// Returns a list of hashes and record indexes for each blocking key, followed by one list for strong ID numbers.
+/// Returns one list of (key hash, record index) for each blocking key, followed by one such list for strong ID numbers.
+/// `number` is the index of the ID number field.
 fn by_key(rules: &Rules, records: &[Record], number: Option<usize>) -> Vec<Vec<(u64, u32)>> {
     let (mut found, mut hashes) = (vec![Vec::new(); rules.keys.len()], Vec::new());
     for (record, index) in records.iter().zip(0..) {
@@ -100,8 +101,8 @@ fn by_key(rules: &Rules, records: &[Record], number: Option<usize>) -> Vec<Vec<(
     found
 }
 
-/// Appends the pairs of records that share a hash, in hash order, up to about [`MAX_PAIRS_PER_KEY`]. Each item is the two record
-/// indexes packed in a `u64`, and `list`.
+/// Appends to `pairs` the pairs of records that share a hash in `found`, in hash order, up to about [`MAX_PAIRS_PER_KEY`]. Each
+/// item is the two record indexes packed in a `u64`, and `list`, the index of the blocking key.
 fn append_pairs(found: &mut [(u64, u32)], list: u32, pairs: &mut Vec<(u64, u32)>) {
     found.sort_unstable_by_key(|(hash, _)| *hash);
     let enough = pairs.len() + MAX_PAIRS_PER_KEY;
@@ -117,8 +118,8 @@ fn append_pairs(found: &mut [(u64, u32)], list: u32, pairs: &mut Vec<(u64, u32)>
     }
 }
 
-/// Samples random pairs reproducibly, using hashes of a counter as indexes. It compares all records of each small draw with
-/// each other, because fetching a record from memory is slower than comparing it.
+/// Compares a reproducible random sample of record pairs and counts their patterns of similarity levels. It compares all
+/// records of each small draw with each other, because fetching a record from memory is slower than comparing it.
 fn random(rules: &Rules, records: &[Record]) -> Patterns {
     let mut patterns = Patterns::default();
     let index = |seed: usize| usize::try_from((u128::from(hash(&(seed as u64))) * records.len() as u128) >> 64).unwrap_or(0);
@@ -133,8 +134,8 @@ fn random(rules: &Rules, records: &[Record]) -> Patterns {
     patterns
 }
 
-/// Compares every pair once and scales the counts to those that [`random`] would give on average. The weight of an unseen
-/// level depends on the total.
+/// Compares every pair of records once and counts their patterns of similarity levels. The counts are scaled to what [`random`]
+/// would give on average, because the weight of an unseen level depends on the total.
 fn every_pair(rules: &Rules, records: &[Record]) -> Patterns {
     let mut patterns = Patterns::default();
     for (at, one) in records.iter().enumerate() {

@@ -35,7 +35,8 @@ const WORSE: f64 = 3.0;
 const SAME_HOME: f64 = 0.7;
 const OTHER_HOME: f64 = 8.0;
 
-/// Returns the effective size of a file. In a small file, duplicate records count once.
+/// Returns the number of records that count when deciding whether a file is large enough for training. In a small file,
+/// duplicate records count once.
 pub(super) fn effective_size(records: &[Record]) -> usize {
     if records.len() >= LARGE {
         return records.len();
@@ -44,7 +45,8 @@ pub(super) fn effective_size(records: &[Record]) -> usize {
     records.iter().map(terms).collect::<FxHashSet<_>>().len()
 }
 
-/// Blends the u learned from `cases` records with a prior. The prior comes from the same field in `built_in`, or else is assumed.
+/// Blends the u probabilities (how records of different persons compare) learned from `cases` records with a prior, which
+/// weighs more in a smaller file. The prior comes from the same field in `built_in`, or else is assumed.
 pub(super) fn blend_with_prior(chances: &mut Probabilities, rules: &Rules, built_in: &Model, cases: usize) {
     #[allow(clippy::cast_precision_loss, reason = "a count of pairs, for a share")]
     let pairs = |count: usize| (count * count.saturating_sub(1)) as f64;
@@ -64,7 +66,8 @@ fn is_personal(field: &Field) -> bool {
     field.scope == FieldScope::Person && field.kind != Kind::Category
 }
 
-/// Returns the assumed u of each level of a field, given its `m`.
+/// Guesses, for each similarity level of a field, the probability u that records of different persons compare at that level.
+/// `m` holds the probabilities for records of the same person.
 fn assumed_u(field: &Field, m: &[f64]) -> Vec<f64> {
     let equal = if matches!(field.kind, Kind::Date | Kind::Code | Kind::Number) { SAME_CODE } else { SAME_TEXT };
     let u = |(level, chance): (usize, &f64)| match (is_personal(field), level + 1 == m.len()) {

@@ -83,8 +83,8 @@ impl Address {
         Some(Self { full, site, also, district, city, town, inside })
     }
 
-    /// Returns whether the alternative name is a housing estate after the house number. A village, unlike an estate, has the
-    /// same house number as the main site.
+    /// Returns whether the address names a housing estate after its street and house number. A village named alongside, unlike
+    /// an estate, has the same house number as the main place.
     pub fn has_estate(&self) -> bool {
         self.also.place != 0 && self.inside.is_of_house() && self.also.door != self.site.door
     }

@@ -111,8 +111,8 @@ pub(super) fn simplify(c: char) -> char {
     }
 }
 
-/// Returns the ID of a character's syllable. Set `first` for a surname. A character without a known reading gets an ID of its
-/// own.
+/// Returns the ID of a character's pinyin syllable. Set `first` for the first character of a name, to use its reading as a
+/// surname. A character without a known reading gets an ID of its own.
 pub(super) fn sound(c: char, first: bool) -> u16 {
     let table = table();
     if first && let Some((_, sound)) = SURNAMES.iter().find(|(surname, _)| *surname == c) {
@@ -124,7 +124,7 @@ pub(super) fn sound(c: char, first: bool) -> u16 {
     if known != 0 { known } else { unknown(u64::from(code)) }
 }
 
-/// Returns the concatenated pinyin of syllables, or `None` if one is not pinyin.
+/// Spells a list of syllable IDs as one pinyin string. Returns `None` if one of them is not pinyin.
 pub(super) fn letters(sounds: &[u16]) -> Option<String> {
     sounds.iter().map(|sound| table().spelt.get(sound).map(String::as_str)).collect()
 }
@@ -171,8 +171,8 @@ pub(super) fn is_rare(c: char) -> bool {
     !is_in(List::Common, c)
 }
 
-/// Splits a run of letters into as few pinyin syllables as possible. A run that is not pinyin becomes a single syllable of
-/// its own.
+/// Splits a run of Latin letters into as few pinyin syllables as possible, and returns their IDs. A run that is not pinyin
+/// becomes a single syllable with an ID of its own.
 pub(super) fn syllables(run: &str) -> Vec<u16> {
     let apart = fold(&run.to_lowercase());
     // NYU is 女 in a passport, but far more often it spans two syllables, as in XINYU.

@@ -123,7 +123,8 @@ fn with_century(year: u32) -> u32 {
     if year < 32 { 2000 + year } else { 1900 + year }
 }
 
-/// Returns the digit groups of a date, each as value and length. Stops after the day.
+/// Splits a date string into its runs of digits, each as (value, number of digits). Skips an age and stops after the day.
+/// Returns `None` if a run overflows.
 fn groups(text: &str) -> Option<SmallVec<(u32, usize), 4>> {
     let mut groups: SmallVec<(u32, usize), 4> = SmallVec::new();
     let mut open = false;
@@ -152,7 +153,7 @@ fn groups(text: &str) -> Option<SmallVec<(u32, usize), 4>> {
     Some(groups)
 }
 
-/// Parses a numeric date into year, month and day. Missing parts are 0.
+/// Parses a numeric date into (year, month, day), with 0 for a missing part. Returns `None` if the format is not recognised.
 fn in_digits(text: &str) -> Option<(u32, u32, u32)> {
     // Oracle with a Chinese locale writes 05-8月 -53.
     let is_oracles = || text.split_once('月').is_some_and(|(before, _)| before.contains('-'));
@@ -197,8 +198,8 @@ fn is_short_day(value: u32) -> bool {
     (1..=12).contains(&(value / 100 % 100)) && (value >= 320_000 || is_day)
 }
 
-/// Returns whether the digits at the end of `before` are an age, as in 1953年8月(73岁) or 1953(73). An age must not be read as a
-/// missing day or month.
+/// Returns whether the digits at the end of `before` are an age, as in 1953年8月(73岁) or 1953(73). `after` is the rest of the
+/// date string. An age must not be read as a missing day or month.
 fn is_age(before: &str, after: &str) -> bool {
     if after.starts_with(['-', '/', '.']) {
         return false;
@@ -209,7 +210,8 @@ fn is_age(before: &str, after: &str) -> bool {
     (is_in_brackets || has_unit()) && before[start.len()..].chars().count() <= 3
 }
 
-/// Parses a date with an English month name, such as `Wed Aug 05 00:00:00 CST 1953` or `05-AUG-1953`.
+/// Parses a date with an English month name, such as `Wed Aug 05 00:00:00 CST 1953` or `05-AUG-1953`, into (year, month, day).
+/// The day is 0 if missing.
 fn in_words(text: &str) -> Option<(u32, u32, u32)> {
     if !text.bytes().any(|c| c.is_ascii_alphabetic()) {
         return None;
@@ -244,7 +246,8 @@ fn of_millis(text: &str) -> Option<Date> {
     OffsetDateTime::from_unix_timestamp(millis / 1_000).ok().map(day_of)
 }
 
-/// Returns the lunar year, month and day of a date as a calendar date, if such a date exists.
+/// Converts a solar date to the Chinese lunar calendar and returns the lunar year, month and day as a `Date`. Returns `None`
+/// outside the supported years, or if `Date` cannot hold them, as for 30 February.
 pub fn lunar_day(day: Date) -> Option<Date> {
     let (year, month, day) = lunar::of(day)?;
     date(u16::try_from(year).ok()?, month, day)

@@ -148,13 +148,14 @@ pub(super) fn is_street(rest: &str) -> bool {
     STREETS.iter().any(|street| rest.starts_with(*street))
 }
 
-/// Returns whether a string starts with a town or village whose name only resembles a county's.
+/// Returns whether a string starts with the name of a town or village that merely begins like a county's or prefecture's name,
+/// such as 朝阳坡镇.
 fn is_alike(text: &str) -> bool {
     listed(&division_tables().similar_names, text).iter().any(|name| text.starts_with(name.as_str()))
 }
 
-/// If an address starts with a prefecture or county without its suffix, returns the full name and the rest. 吉林 is excluded,
-/// because it may be the city or the province.
+/// If an address starts with a prefecture or county without its suffix, returns (that division's full name, rest of the
+/// address). 吉林 is excluded, because it may be the city or the province.
 pub(super) fn bare(address: &str) -> Option<(&'static str, &str)> {
     let names =
         listed(&division_tables().full_names, address).iter().filter_map(|name| Some((*name, address.strip_prefix(stem(name))?)));
@@ -170,12 +171,14 @@ pub(super) fn is_zone(part: &str) -> bool {
     ["开发区", "开区", "工业区"].iter().any(|end| part.ends_with(*end)) || division_tables().zones.contains(name)
 }
 
-/// Returns the prefecture of a county or zone, given its stem.
+/// Returns the prefecture of a county or development zone in Jilin. Both names are without their suffix, such as 市 or 县. `None`
+/// if the county is unknown.
 pub(super) fn prefecture_of(county: &str) -> Option<&'static str> {
     division_tables().prefecture_by_county.get(county).copied()
 }
 
-/// Returns the prefecture of a county, given its current or former full name. 朝阳县 is not in Jilin.
+/// Returns the prefecture of a county in Jilin, given the county's current or former full name. Returns `None` for a county
+/// elsewhere, such as 朝阳县.
 pub(super) fn prefecture_of_full_name(part: &str) -> Option<&'static str> {
     let current = current_name(stem(part));
     prefecture_of(current).filter(|_| current != stem(part) || is_known(part))

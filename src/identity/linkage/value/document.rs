@@ -41,7 +41,8 @@ const FORCES: &str = "军陆海空炮火武警参政后联装北沈兰济南广�
 /// Length of a passport number (ICAO 9303), in any mix of letters and digits.
 const PASSPORT: usize = 9;
 
-/// Parses a document number as typed by a clerk. Returns `None` if it fits no known document format.
+/// Parses the number of a passport, permit, military card or similar document, as typed by a clerk. Returns `None` if it fits
+/// no known document format.
 pub(super) fn read(text: &str) -> Option<Document> {
     let mut plain = String::with_capacity(MAX_BYTES);
     for c in unlabelled(text).chars().map(half_width).flat_map(char::to_uppercase) {
@@ -109,7 +110,8 @@ pub(super) fn parse_korean(text: &str) -> Option<Document> {
         .then(|| Document { form: form("KOR"), plain: format!("{born}-{serial}") })
 }
 
-/// Returns the format pattern that the numbers of one document type share.
+/// Returns the pattern of letters and digits in a normalised document number, such as `A0000000`. Numbers of one document type
+/// share a pattern.
 fn shape(plain: &str) -> String {
     if !plain.is_ascii() && plain.chars().all(|c| c.is_ascii_digit() || FORCES.contains(c)) {
         return "军".to_owned();
@@ -120,12 +122,13 @@ fn shape(plain: &str) -> String {
     if shape == "A000000A" && plain.ends_with('A') { "A0000000".to_owned() } else { shape }
 }
 
-/// Hashes a format pattern to a document type. Never returns 0 (resident ID numbers) or 1 (borrowed numbers).
+/// Hashes a document number's pattern of letters and digits to a document type code. Never returns 0 (resident ID numbers) or 1
+/// (numbers borrowed from another person).
 fn form(shape: &str) -> u16 {
     hash(shape) as u16 | 2
 }
 
-/// Strips the document's label, and a separate country code before a passport number.
+/// Strips labels such as 护照 from a document number, and a separate country code before a passport number.
 fn unlabelled(text: &str) -> &str {
     // Fast path, because every masked or damaged resident ID number passes through here.
     if text.bytes().all(|c| matches!(c, b'0'..=b'9' | b'X' | b'*')) {
@@ -148,8 +151,8 @@ fn unlabelled(text: &str) -> &str {
     }
 }
 
-/// Strips a trailing bracketed remark that gives a label, a country or the validity: (韩), (俄籍), (德国), (已过期). Returns `None`
-/// for any other remark, which may say whose number it is.
+/// Returns a document number without its trailing bracketed remark, if that gives a label, a country or the validity: (韩),
+/// (俄籍), (德国), (已过期). Returns `None` without a remark, or for any other remark, which may say whose number it is.
 fn before_remark(text: &str) -> Option<&str> {
     let (number, remark) = text.strip_suffix([')', '）'])?.rsplit_once(['(', '（'])?;
     let word = remark.trim_end_matches('籍');
@@ -158,8 +161,8 @@ fn before_remark(text: &str) -> Option<&str> {
     (is_label || is_harmless).then_some(number)
 }
 
-/// Returns whether ten digits may be a permit number plus its issue count. An office's consecutive internal numbers differ
-/// only in the last digits and must not be truncated.
+/// Returns whether ten digits may be an eight-digit Taiwan travel permit number followed by its issue count. An office's
+/// consecutive internal numbers differ only in the last digits and must not be truncated.
 fn may_have_issue_count(digits: &str) -> bool {
     !OFFICES.iter().any(|start| digits.starts_with(start)) && &digits[8..] < "20"
 }
@@ -170,8 +173,8 @@ fn is_day(digits: &str) -> bool {
     (1900..2100).contains(&part(0..4)) && (1..=12).contains(&part(4..6)) && (1..=31).contains(&part(6..8))
 }
 
-/// Returns whether a number is a temporary one that every office issues (LS0000001), or a prefix padded with zeros
-/// (O220000000).
+/// Returns whether a document number is a temporary serial number that every office issues (LS0000001), or a prefix padded with
+/// zeros (O220000000).
 fn is_temporary(plain: &str) -> bool {
     let is_counted = |prefix: &&str| plain.strip_prefix(prefix).is_some_and(|count| count.starts_with("00"));
     TEMPORARY.iter().any(is_counted) || plain.ends_with("0000000")

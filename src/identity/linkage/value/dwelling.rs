@@ -52,7 +52,8 @@ pub struct Dwelling {
 }
 
 impl Dwelling {
-    /// Parses the `numbers` that follow the last named `part` of an address.
+    /// Parses the building, unit and room from `numbers`, the text after the last named `part` of an address. `stages` holds
+    /// the hashes of the housing estate's phase and section.
     pub(super) fn of(part: &str, numbers: &str, stages: [u8; 2]) -> Self {
         if is_group(numbers) {
             return Self::in_group(numbers, stages);
@@ -87,7 +88,8 @@ impl Dwelling {
         Self { stages, counts, flags: marks, of_group, room: room.map_or(0, count) }
     }
 
-    /// Parses the numbers of an address in a village group. The house may be a block of flats, as in 1组团3栋2单元501.
+    /// Parses the house, unit and room from the numeric part of an address in a village group (组). The house may be a block of
+    /// flats, as in 1组团3栋2单元501. `stages` holds the hashes of the estate's phase and section.
     fn in_group(numbers: &str, stages: [u8; 2]) -> Self {
         let house = Self { stages, of_group: Some(true), room: runs(numbers).nth(1).map_or(0, count), ..Self::default() };
         // After 3组12号, further digits are a phone number or a date.
@@ -102,7 +104,8 @@ impl Dwelling {
         Self { counts, ..house }
     }
 
-    /// Sets the collective flag if the whole `address` names an institution without a room.
+    /// Marks the dwelling as a collective address, shared by unrelated persons, if the whole `address` names an institution
+    /// such as a care home and gives no room.
     pub(super) fn with_collective_flag(mut self, address: &str) -> Self {
         let is_office = || OFFICES.iter().any(|word| address.ends_with(*word));
         let is_collective = || {
@@ -117,7 +120,8 @@ impl Dwelling {
         self
     }
 
-    /// Adds the hash of the address's `hamlet`.
+    /// Returns the dwelling with a five-bit digest of `hamlet`, the hash of the hamlet's name, so that equal house numbers in
+    /// different hamlets can be told apart.
     pub(super) fn in_hamlet(self, hamlet: Option<u64>) -> Self {
         let mark = hamlet.map_or(0, |hamlet| (hamlet % 31 + 1) as u8) << HAMLET.trailing_zeros();
         Self { flags: self.flags | mark, ..self }
@@ -133,12 +137,13 @@ impl Dwelling {
         self.flags & WIDE != 0
     }
 
-    /// Returns whether the words mark the first number as a house number.
+    /// Returns whether the address's wording shows that its first number is a house number, not a village group.
     pub(super) fn is_of_house(self) -> bool {
         self.of_group == Some(false)
     }
 
-    /// Returns whether any part that both addresses give is different.
+    /// Returns whether two dwellings differ in a part that both addresses give, such as the hamlet, estate phase, building,
+    /// unit or room.
     pub fn differs(self, other: Self) -> bool {
         let (left, right) = (self.counts, other.counts);
         // The 3 in 12号3-501 may be a building or a unit.
@@ -164,8 +169,8 @@ fn count(digits: &str) -> u16 {
     short(value(digits))
 }
 
-/// Removes the phase and section from an address, because they would be mistaken for a district or a house. Returns the rest
-/// and their two hashes.
+/// Removes a housing estate's phase (二期) and section (A区) from an address, because they would be mistaken for a district or a
+/// house. Returns the rest, and the hashes of phase and section (0 if absent).
 pub(super) fn without_stages(address: &str) -> (Cow<'_, str>, [u8; 2]) {
     let (mut text, mut stages) = (Cow::Borrowed(address), [0; 2]);
     // Work from the end, so that earlier offsets stay valid after a removal.
@@ -185,7 +190,9 @@ pub(super) fn without_stages(address: &str) -> (Cow<'_, str>, [u8; 2]) {
     (text, stages)
 }
 
-/// Splits off the label of a phase or section, such as `A`, `2` (also for 二) or 东. Returns the preceding text and the label.
+/// Splits the label of an estate's phase or section, such as `A`, `2` (also for 二) or 东, from the end of `before`. Returns
+/// (preceding text, label), or `None` if it is no label. `is_quarter` means that 区 follows, and `has_house` that a house number
+/// follows that.
 fn marked(before: &str, is_quarter: bool, has_house: bool) -> Option<(&str, String)> {
     let name = before.trim_end_matches(|c: char| c.is_ascii_alphanumeric());
     if name.len() < before.len() {

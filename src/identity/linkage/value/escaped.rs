@@ -28,14 +28,15 @@ pub(super) fn unescaped(text: &str) -> Cow<'_, str> {
 }
 
 /// Replaces underscores between ASCII words with spaces, as in `WANG_FANG`. Next to a Chinese character, a space or another
-/// underscore, or at either end, an underscore is a mask and stays.
+/// underscore, or at either end, an underscore stands for a hidden character and stays.
 pub(super) fn spaced(text: &str) -> Cow<'_, str> {
     let is_word = |word: &str| !word.is_empty() && word.bytes().all(|c| c.is_ascii_alphanumeric());
     let is_parted = text.is_ascii() && text.contains('_') && text.trim().split('_').all(is_word);
     if is_parted { Cow::Owned(text.replace('_', " ")) } else { Cow::Borrowed(text) }
 }
 
-/// Parses a leading escape, and returns its code point and the rest of the string.
+/// Parses a numeric character escape such as `&#x4DAE;` at the start of `text`. Returns its code point and the rest of the
+/// string, or `None` if there is no escape.
 fn escape(text: &str) -> Option<(u32, &str)> {
     let (rest, base, max_digits) =
         FORMS.iter().find_map(|(start, base, max_digits)| Some((text.strip_prefix(start)?, *base, *max_digits)))?;

@@ -49,8 +49,8 @@ impl Number {
         std::str::from_utf8(self.chars()).unwrap_or_default()
     }
 
-    /// Returns a hash that is equal for equal numbers. A borrowed number has a different hash, so that it does not match its
-    /// owner.
+    /// Returns a hash that is equal for equal ID numbers. A number borrowed from a relative gets a different hash, so that the
+    /// record does not match the number's owner.
     pub fn term(&self) -> u64 {
         let term = hash(self.chars());
         if self.form == BORROWED { join(term, u64::from(BORROWED)) } else { term }
@@ -62,7 +62,8 @@ impl Number {
         encodes_sex.then(|| sex_of(self.chars[16]))
     }
 
-    /// Returns the encoded sex, also for a masked number if that digit is visible.
+    /// Returns the sex encoded in a resident ID number (`1` male, `2` female), also for a masked number if that digit is
+    /// visible.
     pub fn shown_sex(&self) -> Option<&'static str> {
         let is_shown = self.is_masked() && self.chars[0] != b'9' && self.chars[16].is_ascii_digit();
         self.sex().or_else(|| is_shown.then(|| sex_of(self.chars[16])))
@@ -99,8 +100,8 @@ impl Number {
         self.form == 0 && self.class != Class::Bad && self.chars[14..].starts_with(b"000")
     }
 
-    /// Returns the strong number that this would be if its trailing 000 is genuine and not a spreadsheet truncation. Also
-    /// applies to an upgraded 15-digit number that ends in 000.
+    /// For a resident ID number that ends in 000 and passes the checksum, returns it as a fully valid number, assuming that a
+    /// spreadsheet did not truncate it. Also applies to an upgraded 15-digit number that ends in 000. Otherwise returns `None`.
     pub fn with_genuine_zeros(&self) -> Option<Self> {
         let applies = match self.class {
             Class::Bad => self.zeros_may_be_genuine,
@@ -141,22 +142,24 @@ impl Number {
         self.form == BORROWED
     }
 
-    /// Marks the number as borrowed: it is the named person's, and the record is about a relative. It still distinguishes the
-    /// relatives of two namesakes.
+    /// Marks the ID number as borrowed: it belongs to the person named in the record, while the record is about their relative.
+    /// It then identifies nobody, but still distinguishes the relatives of two namesakes.
     pub fn mark_borrowed(&mut self) {
         self.form = BORROWED;
         self.birth = None;
         self.class = Class::Odd;
     }
 
-    /// Restores an odd number to full evidence, unless it is borrowed.
+    /// Makes an ID number that was marked unreliable (`Class::Odd`) count as evidence again, unless it is borrowed from a
+    /// relative.
     pub fn restore_class(&mut self) {
         if self.class == Class::Odd && self.form != BORROWED {
             self.class = if self.form == 0 { Class::Strong } else { Class::Document };
         }
     }
 
-    /// Marks the number as odd if its birth date is far from the stated one.
+    /// Marks the ID number as unreliable (`Class::Odd`) if the birth date encoded in it is far from `stated`, the record's
+    /// birth date.
     ///
     /// The first 15 digits of a person born from 2001 to 2012 can also parse as an old number from 1920. The stated date
     /// decides which it is.
@@ -170,7 +173,8 @@ impl Number {
         }
     }
 
-    /// Reinterprets an old 15-digit number as a truncated 18-digit number.
+    /// Reinterprets an old 15-digit ID number as the first 15 digits of a truncated 18-digit number. Returns `None` for other
+    /// numbers, or if that reading has no valid birth date.
     pub fn as_truncated(&self) -> Option<Self> {
         (self.class == Class::Old).then(|| Self::from_truncated(&[&self.chars[..6], &self.chars[8..17]].concat()))?
     }

@@ -24,8 +24,8 @@ pub struct Phone {
 }
 
 impl Phone {
-    /// Parses the first two numbers in a string. Drops the country code, and leading zeros because spreadsheets drop them
-    /// too. Rejects numbers that are too short, all one digit, or placeholders.
+    /// Parses up to two phone numbers from a string. Drops the country code, and leading zeros because spreadsheets drop them
+    /// too. Returns `None` if every number is too short, all one digit, or a placeholder.
     pub fn read(text: &str) -> Option<Self> {
         // Fast path: most values are only digits.
         if text.bytes().all(|c| c.is_ascii_digit()) {
@@ -46,17 +46,18 @@ impl Phone {
         })
     }
 
-    /// Creates a value with a single number.
+    /// Creates a phone value from a single number, without area code or extension.
     pub fn of(first: u64) -> Self {
         Self { first, second: None, area_and_extension: [[0; 2]; 2] }
     }
 
-    /// Returns the numbers without Jilin area codes and extensions.
+    /// Returns the one or two phone numbers of this value, without Jilin area codes and extensions.
     pub fn numbers(self) -> impl Iterator<Item = u64> {
         std::iter::once(self.first).chain(self.second)
     }
 
-    /// Returns all pairs of a number from each side, except pairs with conflicting area codes or extensions.
+    /// Returns every pair of a phone number from `self` and one from `other`, except pairs with conflicting area codes or
+    /// extensions.
     pub fn pairs(self, other: Self) -> impl Iterator<Item = (u64, u64)> {
         self.numbers().zip(self.area_and_extension).flat_map(move |(left, own)| {
             let theirs = other.numbers().zip(other.area_and_extension);
@@ -101,7 +102,8 @@ impl Phone {
     }
 }
 
-/// Splits a string around dates with separators (2023.1.5, 2023/01, 2023年1月5日), whose digits are not part of a number.
+/// Returns the pieces of a phone field around any dates in it (2023.1.5, 2023/01, 2023年1月5日), so that their digits are not read
+/// as part of a phone number.
 fn split_around_dates(text: &str) -> impl Iterator<Item = &str> {
     let mut left = Some(text);
     std::iter::from_fn(move || {
@@ -123,20 +125,20 @@ fn strip_date(text: &str) -> Option<&str> {
     Some(rest.strip_prefix(['.', '-', '/', '月']).and_then(|day| strip_date_part(day, 1..=2, 31)).unwrap_or(rest))
 }
 
-/// If the string starts with a number from 1 to `max` of the given length, returns the rest.
+/// If `text` starts with a number from 1 to `max` whose digit count is within `digits`, returns the text after it.
 fn strip_date_part(text: &str, digits: RangeInclusive<usize>, max: u16) -> Option<&str> {
     let rest = text.trim_start_matches(|c: char| c.is_ascii_digit());
     let part = &text[..text.len() - rest.len()];
     (digits.contains(&part.len()) && part.parse::<u16>().is_ok_and(|part| (1..=max).contains(&part))).then_some(rest)
 }
 
-/// Splits a string at its first extension marker.
+/// Splits a phone number before its first extension marker, such as 转 or `ext`. Returns `None` if there is no marker.
 fn split_at_extension(text: &str) -> Option<(&str, &str)> {
     EXTENSION.iter().filter_map(|sign| text.find(*sign)).min().map(|at| text.split_at(at))
 }
 
-/// Splits off the extension, which follows a marker, or a dash after a complete local number. The extension is 0 if there is
-/// none.
+/// Splits a phone number into (main number, extension). The extension follows a marker such as 转, or a dash after a complete
+/// local number, and is 0 if there is none.
 fn split_extension(text: &str) -> (&str, u16) {
     let is_after_local = |(dialled, rest): &(&str, &str)| {
         let last = dialled.rsplit(|c: char| !c.is_ascii_digit()).next().unwrap_or_default();
@@ -149,8 +151,8 @@ fn split_extension(text: &str) -> (&str, u16) {
     (dialled, digits.parse().unwrap_or(0))
 }
 
-/// Splits two numbers separated only by a space or a word. Otherwise returns the whole string, because one number may contain
-/// spaces too.
+/// Splits a string that holds two phone numbers separated only by a space or a word. Otherwise yields a lone mobile number or
+/// the whole string, because one number may contain spaces too.
 fn split_numbers(text: &str) -> impl Iterator<Item = &str> {
     // Digits after an extension marker are not a second number.
     let dialled = split_at_extension(text).map_or(text, |(dialled, _)| dialled);
@@ -191,7 +193,7 @@ fn is_day(digits: &[u8]) -> bool {
     matches!(digits, [2, 0, 0..=3, _, 0, 1..=9, 0..=3, _] | [2, 0, 0..=3, _, 1, 0..=2, 0..=3, _])
 }
 
-/// Returns whether two numbers differ by at most one digit or one swap of adjacent digits.
+/// Returns whether two phone numbers or `yyyymmdd` dates differ by at most one digit or one swap of adjacent digits.
 pub fn are_near(mut one: u64, mut other: u64) -> bool {
     let (mut differ, mut last) = (0, None);
     while (one > 0 || other > 0) && differ <= 1 {
@@ -205,7 +207,7 @@ pub fn are_near(mut one: u64, mut other: u64) -> bool {
     differ <= 1
 }
 
-/// Returns whether a number is a placeholder or cannot be a person's:
+/// Returns whether a phone number is a placeholder or cannot be a person's:
 ///
 /// - It is one of the known placeholders.
 /// - It starts with 1 like a mobile number and ends in eight equal, ascending or descending digits. Landlines of hotels and

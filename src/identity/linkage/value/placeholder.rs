@@ -30,7 +30,8 @@ pub(super) fn unlabelled(text: &str) -> &str {
     inside.filter(is_name).unwrap_or(text)
 }
 
-/// Returns the kind of placeholder if a string is not a real name.
+/// Classifies a name field that holds a placeholder: either the name is just unknown, or the text describes somebody, such as a
+/// newborn. Returns `None` for a real name.
 pub fn placeholder_kind(text: &str) -> Option<Unnamed> {
     let text = spaced(unlabelled(text).trim());
     let text = &*text;
@@ -44,7 +45,8 @@ pub fn placeholder_kind(text: &str) -> Option<Unnamed> {
     Some(if parts(text).any(kin::mentions_relative) { Unnamed::Somebody } else { kind })
 }
 
-/// Returns whether the ID number next to a placeholder name belongs to someone else.
+/// Returns whether the ID number next to the placeholder name `text` belongs to someone else. `is_born_as_numbered` says that
+/// the record's birth date equals the date in that number.
 ///
 /// A foundling's own number matches the birth date that the institution gives. For a relative (新生儿, 儿子(王丽)) a match proves
 /// nothing, because software fills in the birth date from the number.
@@ -72,8 +74,8 @@ fn parts(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| OPENING.contains(&c) || CLOSING.contains(&c)).filter(|part| *part != "女")
 }
 
-/// Returns whether a real name follows a bracketed remark, as in (学生)李小明. In (无名氏)12 a serial number follows, and in (无名氏)火车站
-/// the place where the person was found.
+/// Returns whether `rest`, the text after a leading bracketed `remark`, is a real name, as in (学生)李小明. In (无名氏)12 it is a
+/// serial number, and in (无名氏)火车站 the place where the person was found.
 fn is_named(remark: &str, rest: &str) -> bool {
     let describes = || unnamed(remark).is_none() && !rest.ends_with(PLACES) && !kin::mentions_relative(remark);
     has_letters(rest) && (nameless(remark).is_none() || describes() || kin::names_a_relative(&format!("({remark}){rest}")))

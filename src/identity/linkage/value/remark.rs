@@ -35,7 +35,7 @@ pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     bed().or_else(label).or_else(title).filter(is_named).map(trimmed).filter(is_name).unwrap_or(chars)
 }
 
-/// Strips "and N others", turning 王丽等3人 into 王丽.
+/// Strips "and N others" from a name, turning 王丽等3人 into 王丽. Returns `None` without such a suffix.
 fn strip_and_others(chars: &[char]) -> Option<&[char]> {
     let counted = strip_word_suffix(chars, "人")?;
     let digits = counted.iter().rev().take_while(|c| c.is_ascii_digit() || DIGITS.contains(c)).count();

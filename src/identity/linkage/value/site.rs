@@ -48,7 +48,8 @@ pub struct Site {
 }
 
 impl Site {
-    /// Builds the site from the last of the `parts` and the house number at the start of `numbers`.
+    /// Builds the hashes of a home's place (street, estate or village) and house number. `parts` are the address's named parts,
+    /// of which the last is used, and `numbers` is the text from the first digit on.
     pub(super) fn of(parts: &[&str], numbers: &str) -> Self {
         let Some((last, _)) = last_named(parts, numbers).filter(|(last, _)| !is_hidden(last)) else { return Self::default() };
         let is_ward = is_ward(numbers);
@@ -68,7 +69,8 @@ impl Site {
         Self { place: half(place), door: door.map_or(0, half) }
     }
 
-    /// Returns the alternative site under which other systems may record the same home, if the address gives both:
+    /// Returns a second place and house number under which other systems may record the same home, or an empty `Site`. The
+    /// address must also give one of these:
     ///
     /// - the village of a hamlet (双井村王家屯3组)
     /// - the subdistrict of a ward (光明街道东安社区3委5组)
@@ -97,8 +99,8 @@ impl Site {
     }
 }
 
-/// Returns the hash of the town that contains the place, or 0 if there is none. The suffix is ignored, because many townships
-/// have become towns. So is a preceding county without its 县.
+/// Returns the hash of the town or subdistrict among an address's named `parts`, or 0 if there is none. Its suffix is ignored,
+/// because many townships have become towns. So is a preceding county without its 县.
 pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
     let Some((last, before)) = last_named(parts, numbers) else { return 0 };
     // A street may cross several subdistricts, but a village, ward or community lies in one.
@@ -108,7 +110,8 @@ pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
     town.or_else(subdistrict).map_or(0, |town| short(hash(divisions::strip_county(town))))
 }
 
-/// Returns one hash of a village and its hamlet, whether the hamlet precedes or follows the group: 双井村王家屯3组, 双井村3组王家屯.
+/// Returns one hash of the village and hamlet in an address, or `None` unless it names both. The hamlet may precede or follow
+/// the group: 双井村王家屯3组, 双井村3组王家屯.
 ///
 /// Only two characters of each name count, because 后沟 is also written 后沟屯 and a town may precede the village without its 镇.
 pub(super) fn hamlet(parts: &[&str], numbers: &str) -> Option<u64> {
@@ -127,8 +130,8 @@ pub(super) fn hamlet(parts: &[&str], numbers: &str) -> Option<u64> {
     Some(village.chars().rev().take(2).chain(name.chars().take(2)).map(u64::from).fold(0, join))
 }
 
-/// Returns the last named part and the parts before it. The last part is used because the enclosing subdistrict or town is
-/// often omitted.
+/// Returns an address's last named part, such as a street or village, and the parts before it. The last part is used because
+/// the enclosing subdistrict or town is often omitted.
 ///
 /// Returns `None` for a district, or a town without a house number, where tens of thousands live.
 fn last_named<'a>(parts: &'a [&'a str], numbers: &str) -> Option<(&'a str, &'a [&'a str])> {
@@ -153,7 +156,7 @@ pub(super) fn is_no_house(part: &str, numbers: &str) -> bool {
     is_wide && numbers.len() >= 6 && after_first_number(numbers).is_empty()
 }
 
-/// Returns whether a string consists only of the placeholders in [`PLACEHOLDERS`].
+/// Returns whether a part of an address consists only of placeholder words such as 不详, as listed in [`PLACEHOLDERS`].
 pub(super) fn is_placeholder(mut text: &str) -> bool {
     // Fast path: most addresses have a house number.
     if text.starts_with(|c: char| c.is_ascii_digit()) || REAL.contains(&text) {
@@ -165,7 +168,7 @@ pub(super) fn is_placeholder(mut text: &str) -> bool {
     text.is_empty()
 }
 
-/// Returns whether a part's name or the first number is masked, as in 某路 or 1某号.
+/// Returns whether an address part's name or its first number is masked, as in 某路 or 1某号.
 pub(super) fn is_hidden(text: &str) -> bool {
     after_first_number(text).starts_with('某')
 }
@@ -178,31 +181,32 @@ pub(super) fn value(digits: &str) -> u64 {
     hash(digits.trim_start_matches('0'))
 }
 
-/// Returns the text after the first number.
+/// Returns the numeric part of an address without its leading digits.
 fn after_first_number(numbers: &str) -> &str {
     numbers.trim_start_matches(|c: char| c.is_ascii_digit())
 }
 
-/// Returns whether the first number is a village group, which contains several houses.
+/// Returns whether the numeric part of an address starts with a village group (3组), which contains several houses.
 pub(super) fn is_group(numbers: &str) -> bool {
     after_first_number(numbers).starts_with(['组', '社', '队'])
 }
 
-/// Returns whether the first number is a house or building. 3-12 is normalised to 3号12 and does not count, because it may be
-/// a group and a house.
+/// Returns whether the numeric part of an address starts with a house or building number. 3-12 is normalised to 3号12 and does
+/// not count, because it may be a group and a house.
 pub(super) fn is_house(numbers: &str) -> bool {
     let rest = after_first_number(numbers);
     let is_pair = rest.strip_prefix('号').is_some_and(|after| after.starts_with(|c: char| c.is_ascii_digit()));
     rest.starts_with(HOUSE) && !is_pair
 }
 
-/// Returns whether the first number is a ward. Towns in the north-east number their wards and the groups in each: 3委5组.
+/// Returns whether the numeric part of an address starts with a ward. Towns in the north-east number their wards and the groups
+/// in each: 3委5组.
 pub(super) fn is_ward(numbers: &str) -> bool {
     after_first_number(numbers).starts_with('委')
 }
 
-/// Returns whether the first of the `numbers` after `part` is a street number, judging by the part's name or by an estate
-/// that follows.
+/// Returns whether the first number after the address part `part` is a street number rather than a building, judging by the
+/// part's name or by a housing estate that follows.
 pub(super) fn is_of_street(part: &str, numbers: &str) -> bool {
     let street = part.rsplit_once(['路', '街', '道', '巷', '同']);
     street.is_some_and(|(_, rest)| rest.is_empty() || is_side(rest)) || Site::of_estate(numbers).is_some()
@@ -230,8 +234,8 @@ fn half(hash: u64) -> u32 {
     (hash >> 32) as u32 | 1
 }
 
-/// Splits an address into named parts after each suffix. A part has at least two characters, so `大街`, `街道` and `社区` end only
-/// once.
+/// Splits the text of an address into named parts, such as county, town and village, after each suffix. A part has at least two
+/// characters, so `大街`, `街道` and `社区` end only once.
 ///
 /// After a prefecture or county of Jilin, only known cities and counties end a part. `is_in_jilin` says that one preceded
 /// `names`.
@@ -278,7 +282,8 @@ fn is_lane(rest: &str) -> bool {
     matches!(kind, "胡同" | "巷" | "条" | "弄")
 }
 
-/// Returns whether the suffix `c` is inside a name and does not end it: 通州区, 北市场街道, 刘家村镇, 鹿乡镇, 红旗街道, 乌拉街镇, 开发区大街, 矿区社区.
+/// Returns whether the address suffix `c`, followed by `rest`, is inside a place name and does not end it: 通州区, 北市场街道, 刘家村镇,
+/// 鹿乡镇, 红旗街道, 乌拉街镇, 开发区大街, 矿区社区.
 fn is_inside_name(c: char, rest: &str) -> bool {
     match c {
         '路' | '街' | '道' | '巷' | '村' | '屯' if CALLED_AFTER.iter().any(|kind| rest.starts_with(kind)) => true,

@@ -52,8 +52,8 @@ pub(super) fn standard(text: &str) -> String {
     if filter.may_contain('队') { without_brigade(text) } else { text }
 }
 
-/// Replaces the old term "brigade" with "village", as in 兴隆大队14社. Police brigades have no groups and farm brigades are
-/// numbered, so they are unaffected.
+/// Replaces the old term 大队 (production brigade) with 村 (village) in an address such as 兴隆大队14社. Police brigades have no groups
+/// and farm brigades are numbered, so they are unaffected.
 fn without_brigade(text: String) -> String {
     let is_named = |name: &str| name.ends_with(|c: char| is_ideograph(c) && !DIGITS.contains(&c));
     let is_counted = |rest: &str| rest.starts_with(|c: char| c.is_ascii_digit()) && is_group(rest);
@@ -63,8 +63,8 @@ fn without_brigade(text: String) -> String {
     }
 }
 
-/// Replaces masks with 某, turning `**村` and `XX村` into 某村. If the mask were just dropped, the rest would look like a name,
-/// and `1**号` like a house. Between digits such a sign is only a separator.
+/// Replaces masked parts of an address with 某, turning `**村` and `XX村` into 某村. If the mask were just dropped, the rest would
+/// look like a name, and `1**号` like a house. Between digits such a sign is only a separator.
 fn with_masks_spelt(text: &str) -> Cow<'_, str> {
     let is_mask = |c: char| matches!(c, '*' | '＊' | '×' | 'X' | 'x' | 'Ｘ' | 'ｘ');
     let is_digit = |c: char| half_width(c).is_ascii_digit();
@@ -87,7 +87,8 @@ fn with_masks_spelt(text: &str) -> Cow<'_, str> {
     if rest.len() == text.len() { Cow::Borrowed(text) } else { Cow::Owned(out + rest) }
 }
 
-/// Removes punctuation and simplifies characters. Also returns a filter of the characters in the result.
+/// Removes punctuation from an address and simplifies its characters. Also returns a Bloom filter of the characters in the
+/// result.
 ///
 /// A dash after a number, or any separator after a short number, becomes 号. A room number gets a 室 if a date or postal code
 /// follows, which would otherwise be read as the room of all neighbours.
@@ -120,7 +121,8 @@ fn plain(text: &str) -> (String, CharFilter) {
     (out, filter)
 }
 
-/// Returns whether six or more digits follow a room number that lacks its 室 but follows a unit: 2单元501, 3-2-501.
+/// Returns whether `before` ends with a unit and a room number without its 室 (2单元501, 3-2-501), and `rest` starts with six or
+/// more digits, such as a postal code.
 fn follows_room(before: &str, rest: &str) -> bool {
     let is_digit = |c: char| c.is_ascii_digit();
     let house = before.trim_end_matches(is_digit);
@@ -165,8 +167,8 @@ fn without_ordinals(mut text: String) -> String {
     text
 }
 
-/// Spells out a number that is part of a name, turning 2社区 into 二社区. The parser takes the first digit as the start of the
-/// house number.
+/// Spells out a number that is part of a place name in an address, turning 2社区 into 二社区. Otherwise the parser would take the
+/// digit as the start of the house number.
 fn with_numbered_name(mut text: String) -> String {
     let is_digit = |c: char| c.is_ascii_digit();
     let is_name = |end: &usize| NUMBERED.iter().any(|word| text[*end..].starts_with(*word));
@@ -207,7 +209,8 @@ fn numerals(text: String) -> String {
     out
 }
 
-/// Returns whether the text `after` a numeral is a numbered thing and not the rest of a name such as 八号镇 or 一座营镇.
+/// Returns whether the text `after` a Chinese numeral in an address is a numbered thing, such as a building or room, and not
+/// the rest of a place name such as 八号镇 or 一座营镇.
 fn is_count(mut after: impl Iterator<Item = char>) -> bool {
     let Some(word) = after.next().filter(|word| COUNTED.contains(*word)) else { return false };
     let (second, third) = (after.next(), after.next());

@@ -30,7 +30,8 @@ pub(super) fn without_title(chars: &[char]) -> &[char] {
     }
 }
 
-/// Returns the sex code implied by the title at the end of a name.
+/// Returns the sex code (`"1"` male, `"2"` female) implied by a title at the end of a name, such as 先生. `None` without such a
+/// title.
 pub(super) fn sex_of(titled: &[char]) -> Option<&'static str> {
     match titled {
         [.., '爷' | '叔' | '伯' | '哥' | '汉' | '头'] | [.., '先', '生'] | [.., '男', '子'] => Some("1"),

@@ -25,8 +25,8 @@ static VILLAGES: LazyLock<FxHashSet<[&'static str; 2]>> = LazyLock::new(|| {
     division::all().into_iter().filter(|it| it.level == 5).filter_map(with_county).collect()
 });
 
-/// Splits a village name that starts with a town of this county into town and village. Each must keep two characters, so 太平川村
-/// stays one name.
+/// Splits a name such as 大岭兴隆村, which starts with a town of `county` without its suffix, into (town, village). Returns `None`
+/// if it does not. Each must keep two characters, so 太平川村 stays one name.
 pub(super) fn before_village<'a>(county: &str, name: &'a str) -> Option<(&'a str, &'a str)> {
     let cuts = name.strip_suffix('村')?.char_indices().skip(2).map(|(at, _)| name.split_at(at));
     let cut = cuts.filter(|(town, village)| village.chars().nth(2).is_some() && TOWNS.contains(&[county, town])).last();

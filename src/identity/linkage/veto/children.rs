@@ -12,8 +12,8 @@ use crate::linkage::{
 };
 
 impl Scorer {
-    /// Returns whether the names only share a description of a child, and birth date or sex does not confirm one child. A mother
-    /// may have several.
+    /// Returns whether two names only describe a child of the same mother, such as 王丽之女 and 王丽之婴, and the birth date or sex
+    /// does not confirm that it is the same child. A mother may have several.
     pub(super) fn may_be_two_children(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(name) = self.rules.of_kind(Kind::Name).filter(|name| score.levels[*name] == Some(DROPPED)) else { return false };
         let has_other_sex = |sex: usize| contradicts_sex(name, sex, one, other) || contradicts_sex(name, sex, other, one);
@@ -21,8 +21,8 @@ impl Scorer {
             && (!self.agree_in_birthday(score) || self.rules.of_kind(Kind::Category).is_some_and(has_other_sex))
     }
 
-    /// Returns whether two children may be siblings born in different years, or children of two namesakes in different villages.
-    /// Newborns share few birth dates, so an equal one is weak evidence.
+    /// Returns whether two children who are only described by a parent's name may be siblings born in different years, or
+    /// children of two namesakes in different villages. Newborns share few birth dates, so an equal one is weak evidence.
     pub(super) fn may_be_of_two_births(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let are_children = |name: usize| names(name, one).chain(names(name, other)).all(|it| it.kin.is_child());
         if !self.are_relatives(one, other) || !self.rules.of_kind(Kind::Name).is_some_and(are_children) {
@@ -50,7 +50,8 @@ fn has_home(field: usize, one: &impl HasFields) -> bool {
     one.each(field).any(|value| matches!(value, Value::Address(it) if it.site.place != 0))
 }
 
-/// Returns whether the records of `other` give a different sex than the description of `one` implies.
+/// Returns whether `one` is described as a son or daughter, as in 王丽之子, while the records of `other` have only the opposite
+/// sex. `name` and `sex` are field indexes.
 fn contradicts_sex(name: usize, sex: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     children(name, one).any(|(_, sexes)| has_other_sex(sex, sexes, other))
 }

@@ -71,8 +71,8 @@ impl Tally {
     }
 }
 
-/// Returns whether both dates have the same year and one has no day. Rules without the level `vague` treat those as different
-/// birth dates.
+/// Returns whether the birth dates of `one` and `other` have the same year and one of them has no exact day. Rules without the
+/// similarity level `vague` treat those as different birth dates.
 fn may_be_same_day(field: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     let fit = |left: &Value, right: &Value| match (left, right) {
         (Value::Date(left), Value::Date(right)) => left.year == right.year && (left.is_vague() || right.is_vague()),
@@ -82,7 +82,8 @@ fn may_be_same_day(field: usize, one: &impl HasFields, other: &impl HasFields) -
 }
 
 impl Scorer {
-    /// Vetoes a link between possible members of one family. Doubtful pairs go to review.
+    /// Sets the veto flags in `score` if two records or persons share a home and differ as members of one family would.
+    /// Doubtful pairs still go to review.
     pub(super) fn veto_relatives(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
         if !self.has_families || self.bits_of_home(score) < SAME_HOME_BITS {
             return;
@@ -103,8 +104,8 @@ impl Scorer {
         fields.filter(|(field, _)| field.scope == FieldScope::Household).map(|(_, bits)| bits.max(0.0)).sum()
     }
 
-    /// Returns whether a file has one person per home, and has typos that look like relatives. A clean file gains nothing from
-    /// disabling the veto, and its few families would be merged.
+    /// Returns whether the veto for relatives should be disabled for a file: it has one person per home, and has typos that
+    /// look like relatives. A clean file gains nothing from disabling the veto, and its few families would be merged.
     pub(in super::super) fn shows_no_families(&self, records: &[Record]) -> bool {
         // Sort by content, so that the order of the file does not matter and duplicates count once.
         let contents = |record: &Record| hash(&record.values.iter().map(|it| it.as_ref().map(Value::term)).collect::<Vec<_>>());

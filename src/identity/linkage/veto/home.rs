@@ -10,8 +10,8 @@ use crate::linkage::{
 };
 
 impl Scorer {
-    /// Returns whether name and birth date are equal, and the other address is in the county that issued the ID number. People
-    /// move while registers keep their origin, but a namesake could live anywhere.
+    /// Returns whether two records look like one person who moved: name and birth date are equal, and one's address is in the
+    /// county that issued the other's ID number. Registers keep a person's origin, but a namesake could live anywhere.
     pub(super) fn has_moved(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let is = |kind: Kind, level: Option<Level>| self.level(score, kind) == level;
         is(Kind::Name, Some(0))
@@ -28,7 +28,8 @@ impl Scorer {
         pairs.any(|pair| matches!(pair, (Value::Number(number), Value::Address(home)) if home.is_origin_of(number)))
     }
 
-    /// Returns whether a care home or collective household is the only thing shared, with no birth date or number to compare.
+    /// Returns whether two records or persons share only the address of a care home or collective household, with no birth date
+    /// or ID number to support a match.
     ///
     /// Unrelated namesakes live there and give the institution's phone. A whole street is treated the same way, except that a
     /// shared phone there belongs to one family.
@@ -61,7 +62,8 @@ impl Scorer {
             && one.each(home).chain(other.each(home)).any(is_collective)
     }
 
-    /// Sets whether the household supports the link and, if not, whether name and birth date are the only evidence.
+    /// Sets `score.same_home` if the address or phone supports the match, and `score.weak_evidence` if only name and birth date
+    /// do while the name is inexact or the other fields disagree.
     pub(super) fn weigh_home(&self, score: &mut Score) {
         let threshold = self.rules.decide.against;
         let mut against = 0.0;
@@ -92,8 +94,8 @@ fn is_wide(value: &Value) -> bool {
     matches!(value, Value::Address(it) if it.inside.is_wide())
 }
 
-/// Returns the bits that a household field counts against a link. `threshold` bits indicate a namesake, and the rules may set it
-/// to any number.
+/// Returns how many bits a field with match weight `bits` counts against a match, or 0 if it supports the match. A phone is
+/// capped just below `threshold`, the configurable weight that indicates a namesake.
 fn bits_against(kind: Kind, bits: f32, threshold: f32) -> f32 {
     // People have several phones, so a different phone alone never reaches the threshold.
     let cap = if kind == Kind::Phone { threshold * 0.9 } else { f32::MAX };

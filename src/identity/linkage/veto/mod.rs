@@ -56,7 +56,8 @@ pub(super) const DISTRICT: Level = 3;
 pub(super) const ELSEWHERE: Level = 4;
 
 impl Scorer {
-    /// Sets the flags of `score` that forbid a link, however strong the evidence is.
+    /// Sets the flags in `score` that forbid linking `one` and `other` however high they score, because they may be twins,
+    /// namesakes or relatives, or have conflicting ID numbers.
     pub(super) fn apply_vetoes(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
         let number = self.number.and_then(|index| score.levels[index]);
         let is_hidden = matches!(number, Some(1..CONFLICT)) && self.good_numbers_contradict(one, other);
@@ -103,17 +104,18 @@ impl Scorer {
         self.check_required_fields(score, one, other);
     }
 
-    /// Returns whether another person matches nearly as well as the best one.
+    /// Returns whether the candidate who scored `other` matches a record nearly as well as the candidate who scored `best`.
     ///
-    /// A twin is no rival if the full name is readable and is not the twin's. Neither is the relative whose number was given, if
-    /// name and home match the best person.
+    /// A twin is no rival if the full name is readable and is not the twin's. Neither is the relative whose ID number was
+    /// given, if name and home match the best candidate.
     pub(super) fn is_rival(&self, best: &Score, other: &Score) -> bool {
         let is_named = self.level(best, Kind::Name).is_some_and(|level| level <= 1);
         let is_other = !self.number_supports_link(other) || (best.same_home && self.level(other, Kind::Name) >= Some(SURNAME));
         best.bits - other.bits < self.rules.decide.rival && !(is_named && other.other_veto && is_other)
     }
 
-    /// Returns whether such a pair is almost always two persons, so that no review is needed.
+    /// Returns whether two similar records or persons are almost certainly different persons, such as numbered siblings, so
+    /// that no review is needed.
     fn needs_no_review(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         if score.other_veto && self.have_conflicting_ordinals(one, other) {
             return true;
@@ -132,7 +134,8 @@ impl Scorer {
         has_other_name || (score.weak_evidence && (score.other_veto || is_other(Kind::Category) || is_other(Kind::Date)))
     }
 
-    /// Checks whether any required field supports the link, and whether one could be compared at all.
+    /// Sets `score.lacks_required` if none of the fields that the rules require supports a match, and `score.nameless` if none
+    /// of them could be compared at all.
     fn check_required_fields(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
         let needed = &self.rules.decide.needed;
         score.lacks_required = !needed.is_empty() && needed.iter().all(|index| score.by_field[*index] <= 0.0);
@@ -165,7 +168,8 @@ impl Scorer {
         self.number.is_some_and(|index| score.by_field[index] > 0.0)
     }
 
-    /// Returns whether name, birth date and either phone or address are identical, which leaves no doubt.
+    /// Returns whether two records or persons have an identical name, birth date and either phone or address, which leaves no
+    /// doubt.
     pub(super) fn is_exact_match(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let is_same = |kind: Kind| {
             self.rules.of_kind(kind).is_some_and(|index| one.each(index).any(|left| other.each(index).any(|right| left == right)))

@@ -12,7 +12,8 @@ use crate::linkage::{
 };
 
 impl Scorer {
-    /// Returns whether birth date, sex and home confirm that a different name under the same number is a typo or a name change.
+    /// Returns whether birth date, sex and home confirm that a different name under the same ID number is a typo or a name
+    /// change.
     ///
     /// Values derived from the number do not count, because a son listed under his father's number has the same ones. A name
     /// change needs more than one record with the old or the new name.
@@ -30,8 +31,8 @@ impl Scorer {
             && one.stated(date).any(|left| other.stated(date).any(|right| is_same_day(left, right)))
     }
 
-    /// Returns whether both give the same birth certificate, and one has a name that a ward may have derived from the mother's,
-    /// such as 王丽婴 or 王丽子.
+    /// Returns whether two records are one baby before and after being named: they have the same birth certificate number, and
+    /// one has a name that a hospital may have derived from the mother's, such as 王丽婴 or 王丽子.
     ///
     /// Real names also end this way, so the surnames must differ. The mother has the same surname, and so does a twin of 金顺子.
     fn is_baby_named_later(&self, name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
@@ -62,8 +63,8 @@ impl Scorer {
         is_other_sex || (has_no_birthday && matches!(name, SWAPPED | WILD))
     }
 
-    /// Returns whether one given name is the other reversed, and no number shows that it is a typo. Parents name twins this way,
-    /// while clerks only misplace the surname.
+    /// Returns whether one given name is the other reversed, as in 王欣雨 and 王雨欣, and no matching ID number shows that it is a
+    /// typo. Parents name twins this way, while clerks only misplace the surname.
     pub(in super::super) fn have_reversed_names(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(name) = self.rules.of_kind(Kind::Name) else { return false };
         let is_reversed = |left: &Value, right: &Value| match (left, right) {
@@ -75,8 +76,8 @@ impl Scorer {
             && one.each(name).any(|left| other.each(name).any(|right| is_reversed(left, right)))
     }
 
-    /// Returns whether both have a description that fits either sex, and their sexes differ. Twins share mother, birth date and
-    /// home, so only a number of their own shows that the sex is a typo.
+    /// Returns whether two records are both named by a description that fits either sex, such as 王丽之婴, and their sexes differ.
+    /// Twins share mother, birth date and home, so only an ID number of their own shows that the sex is a typo.
     pub(super) fn may_be_brother_and_sister(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(name) = self.rules.of_kind(Kind::Name) else { return false };
         let is_unisex = |value: &Value| matches!(value, Value::Name(it) if it.kin.is_of_either_sex());
@@ -86,8 +87,9 @@ impl Scorer {
             && other.each(name).any(is_unisex)
     }
 
-    /// Returns whether a name is longer than the name in several records, and neither birth date nor number supports the link.
-    /// Clerks drop characters but do not add them, so 王雨婷 may be the sister of 王雨. A former name may have any length.
+    /// Returns whether one name is longer than the name in several records of the other person, and neither birth date nor ID
+    /// number supports a match. Clerks drop characters but do not add them, so 王雨婷 may be the sister of 王雨. A former name may
+    /// have any length.
     pub(in super::super) fn has_extra_character(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(name) = self.rules.of_kind(Kind::Name).filter(|name| matches!(score.levels[*name], Some(HOMOPHONE | DROPPED)))
         else {
@@ -100,7 +102,7 @@ impl Scorer {
             && !one.each(name).chain(other.each(name)).any(has_changed)
     }
 
-    /// Returns whether both are described as somebody's relative.
+    /// Returns whether `one` and `other` are each named as somebody's relative, as in 王丽之子, instead of by their own name.
     pub(in super::super) fn are_relatives(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.rules.of_kind(Kind::Name) else { return false };
         let is_relative = |value: &Value| matches!(value, Value::Name(name) if !name.kin.is_own());
@@ -112,10 +114,11 @@ impl Scorer {
         matches!(names, Some((Value::Name(one), Value::Name(other))) if one.kin.has_conflicting_ordinal(other.kin))
     }
 
-    /// Returns whether each has a mark that the other lacks, and the two marks conflict.
+    /// Returns whether marks in the names of two records or persons show them to be different, such as 王丽(大) and 王丽(小), or a
+    /// parent and a child.
     ///
-    /// All names of a person count, or 王丽 would merge 王丽(大) and 王丽(小). A person with both marks matches either. If the ID number
-    /// clearly belongs to both, numerals are ignored because each source assigns its own.
+    /// All names of a person count, or 王丽 would merge 王丽(大) and 王丽(小). A person with both marks matches either. If the ID
+    /// number clearly belongs to both, numerals are ignored because each source assigns its own.
     pub(in super::super) fn have_conflicting_marks(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.rules.of_kind(Kind::Name) else { return false };
         let separates = |left: OrdinalMark, right: OrdinalMark| {
@@ -149,7 +152,8 @@ impl Scorer {
         any_two(false) && !any_two(true) && !self.rules.of_kind(Kind::Date).is_some_and(same_birth_date)
     }
 
-    /// Returns whether 王丽A, who has no other name, gives the ID number of 王丽 but not the birth date in it.
+    /// Returns whether `baby`, known only by a name with `mark` such as 王丽A, may be the newborn of `mother` (王丽): it has her ID
+    /// number but not the birth date encoded in it.
     fn may_be_her_baby(&self, field: usize, mark: OrdinalMark, baby: &impl HasFields, mother: &impl HasFields) -> bool {
         let is_hers = |value: &Value| matches!(value, Value::Name(it) if it.kin.is_own() && mark.may_count_twins_of(&it.chars));
         let is_marked = |value: &Value| matches!(value, Value::Name(it) if it.marks.contains(&mark));
@@ -199,7 +203,8 @@ impl Scorer {
             || differ(&|name| matches!(name, Value::Name(name) if name.has_parts()))
     }
 
-    /// Returns whether the names are only partly known and no other field confirms the ID number.
+    /// Returns whether two names can only be partly compared, because of masked or lost characters, and no other field confirms
+    /// that a shared ID number means the same person.
     pub(in super::super) fn is_name_unreadable(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let vouching = &self.rules.decide.vouching;
         let Some(name) = self.rules.of_kind(Kind::Name).filter(|_| !vouching.is_empty()) else { return false };
@@ -224,12 +229,13 @@ fn marks(field: usize, one: &impl HasFields) -> impl Iterator<Item = OrdinalMark
     names(field, one).flat_map(|name| name.marks.iter().copied())
 }
 
-/// Returns the numbers that are birth certificate numbers.
+/// Returns the birth certificate numbers of a record or person. `field` is the index of the ID number field.
 fn certificates(field: usize, one: &impl HasFields) -> impl Iterator<Item = &Value> {
     one.each(field).filter(|value| matches!(value, Value::Number(it) if it.is_birth_certificate()))
 }
 
-/// Returns whether some record gives the second of `sexes` and none gives the first.
+/// Returns whether some record of `one` has the sex code `sexes[1]` and none has `sexes[0]`. `field` is the index of the sex
+/// field.
 pub(super) fn has_other_sex(field: usize, sexes: [&str; 2], one: &impl HasFields) -> bool {
     let has = |code: &str| Value::read(Kind::Category, code).is_some_and(|sex| one.each(field).any(|given| *given == sex));
     has(sexes[1]) && !has(sexes[0])
@@ -245,7 +251,8 @@ fn generation(value: &Value) -> Option<(&[char], bool)> {
     })
 }
 
-/// Returns how many records give a name. Partial names are not counted, because they may be the other person's.
+/// Returns how many of a person's records have a name. Partial names are not counted, because they may belong to the other
+/// person being compared.
 fn name_count(field: usize, one: &impl HasFields) -> u32 {
     one.each(field).filter(|name| is_partial_name(name)).fold(one.times(field), |times, _| times.saturating_sub(1))
 }

@@ -9,8 +9,8 @@ use crate::linkage::{
 };
 
 impl Scorer {
-    /// Returns whether the valid numbers conflict. A malformed number beside them is compared more leniently and would hide the
-    /// conflict.
+    /// Returns whether the valid ID numbers of two records or persons belong to different persons. A malformed number beside
+    /// them is compared more leniently and would hide the conflict.
     pub(super) fn good_numbers_contradict(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let is_good = |value: &&Value| value.is_good_number();
@@ -18,10 +18,11 @@ impl Scorer {
         one.each(field).filter(is_good).flat_map(levels).min() >= Some(CONFLICT)
     }
 
-    /// Returns whether two numbers contain the same birth date, but the county or the home differs.
+    /// Returns whether two different ID numbers suggest namesakes: they encode the same birth date, but the county or the home
+    /// differs.
     ///
-    /// A malformed or disputed number is usually weak evidence. But a typo changes less, a relative has another birth date, and a
-    /// twin has the same county and home.
+    /// A malformed or disputed number is usually weak evidence. But a typo changes less, a relative has another birth date, and
+    /// a twin has the same county and home.
     pub(super) fn has_a_namesakes_number(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > SAME_STREET);
@@ -36,8 +37,8 @@ impl Scorer {
         })
     }
 
-    /// Returns whether similar names have the numbers of twins, one of which is disputed. 王雨欣, whose sister is 王雨馨, may well have
-    /// given her own number.
+    /// Returns whether two records have similar names and different ID numbers with the same birthplace and birth date, as
+    /// twins do, where one number is disputed. 王雨欣, whose sister is 王雨馨, may well have given her own number.
     pub(super) fn may_be_twins_with_similar_names(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number.filter(|field| score.levels[*field] == Some(DIFFERS)) else { return false };
         let are_of_twins = |left: &Value, right: &Value| match (left, right) {
@@ -50,8 +51,8 @@ impl Scorer {
             && one.each(field).any(|left| other.each(field).any(|right| are_of_twins(left, right)))
     }
 
-    /// Returns whether a number contradicts the birth date beside it, but contains the birth date of the other side's valid
-    /// number. If the two were one person, it would be a second valid number, which no shared home outweighs.
+    /// Returns whether an ID number of `one` contradicts the birth date stated beside it, but encodes the same birth date as a
+    /// valid number of `other`. If the two were one person, it would be a second valid number, which no shared home outweighs.
     pub(super) fn is_misdated(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let (Some(field), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
         one.each(field).any(|value| {
@@ -62,15 +63,16 @@ impl Scorer {
         })
     }
 
-    /// Returns whether both give the same valid number and also state the birth date in it. A child listed under its mother's
-    /// number has another birth date, or none.
+    /// Returns whether two records or persons have the same valid ID number, and each also has the birth date and sex encoded
+    /// in it. A child listed under its mother's number has another birth date, or none.
     pub(super) fn both_confirm_same_number(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let mut confirmed = one.each(field).filter(|left| self.confirms_number(one, left));
         confirmed.any(|left| other.each(field).any(|right| left.term() == right.term() && self.confirms_number(other, right)))
     }
 
-    /// Returns whether a masked number matches a valid one and shows its last four digits, in which twins differ.
+    /// Returns whether one side's masked ID number matches the other's valid number and shows its last four digits, in which
+    /// twins differ.
     pub(super) fn show_same_sequence(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let shows = |masked: &Value, good: &Value| match (masked, good) {
@@ -85,7 +87,8 @@ impl Scorer {
             .any(|left| other.each(field).any(|right| (shows(left, right) || shows(right, left)) && agree(left, right)))
     }
 
-    /// Returns whether both give the same woman's number, trusted or not, and `one` does not state the birth date in it.
+    /// Returns whether `one` and `other` have the same woman's ID number, trusted or not, and `one` does not state the birth
+    /// date encoded in it, as with a baby listed under its mother's number.
     pub(super) fn borrows_a_womans_number(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let is_womans = |value: &Value| matches!(value, Value::Number(it) if it.sex() == Some("2"));
@@ -117,8 +120,9 @@ impl Scorer {
         self.number.is_some_and(|field| proven(field, one).next().is_some() && proven(field, other).next().is_some())
     }
 
-    /// Returns whether the birth dates differ and no number supports the link. Namesakes do occur in a care home, or in a village
-    /// with one phone. A difference within the same year may be a typo if the house is the same.
+    /// Returns whether two similarly named records may be different persons, because their birth dates differ and no ID number
+    /// supports a match. Namesakes do occur in a care home, or in a village with one phone. A difference within the same year
+    /// may be a typo if the house is the same.
     pub(super) fn may_be_namesakes(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.rules.of_kind(Kind::Date).filter(|_| self.level(score, Kind::Name).is_some()) else {
             return false;
@@ -147,16 +151,16 @@ impl Scorer {
         field.is_some_and(|field| are_years_apart(field, one, other, GENERATION))
     }
 
-    /// Returns whether both birth date and sex contradict a matching number. A wife listed under her husband's name and number is
-    /// more likely than two typos in one record.
+    /// Returns whether two records have a matching ID number but differ in both birth date and sex. A wife listed under her
+    /// husband's name and number is more likely than two typos in one record.
     pub(super) fn may_be_spouses(&self, score: &Score) -> bool {
         self.number_supports_link(score)
             && self.level(score, Kind::Date) >= Some(YEAR)
             && self.level(score, Kind::Category) > Some(0)
     }
 
-    /// Returns the index of the birth date field if it is a typo beside an identical name and number, so that it can be ignored.
-    /// The holder's child would be a generation younger.
+    /// Returns the index of the birth date field if a mismatch in it is a typo to ignore, because name and ID number are
+    /// identical. Otherwise returns `None`. The holder's child would be a generation younger.
     pub(in super::super) fn mistyped_birthday(
         &self,
         score: &Score,
@@ -186,7 +190,8 @@ pub(super) fn are_years_apart(field: usize, one: &impl HasFields, other: &impl H
     one.each(field).all(|left| other.each(field).all(|right| are_far(left, right)))
 }
 
-/// Returns whether the document type is known. A masked or truncated resident ID identifies nobody, but still shows the type.
+/// Returns whether a record or person has a number that shows which type of identity document they hold. A masked or truncated
+/// resident ID identifies nobody, but still shows the type.
 fn shows_a_document(field: usize, one: &impl HasFields) -> bool {
     proven(field, one).next().is_some() || one.each(field).any(|value| matches!(value, Value::Number(it) if it.is_masked()))
 }

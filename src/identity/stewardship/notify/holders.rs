@@ -67,7 +67,8 @@ impl KeyHolders {
         Ok(holders)
     }
 
-    /// Returns the given subscriptions that hold the changed key, with the events that each was sent under either key.
+    /// Returns those of `subscriptions` that were sent the person key that this merge or split changes, with the events that
+    /// each was sent under either key. Also remembers that they now know both keys.
     pub(super) fn receivers_to_notify(&mut self, event: &IdentityEvent, subscriptions: &[SubscriptionId]) -> Receivers {
         let mut receivers = self.by_key.get(old_key(event)).cloned().unwrap_or_default();
         receivers.retain(|name, _| subscriptions.iter().any(|existing| existing.as_str() == name));
@@ -85,8 +86,8 @@ impl KeyHolders {
         receivers
     }
 
-    /// Returns whether an event belongs to the split-off person: the split moved it, or it was stored later and refers only
-    /// to that person.
+    /// Returns whether the event with ID `event` belongs to the person whom `split` separated: the split moved it, or it was
+    /// stored later and refers only to that person.
     pub(super) fn moved_by_split(&self, split: &IdentityEvent, event: &str) -> bool {
         let refers_to = |key: &str| self.events.get(key).is_some_and(|events| events.contains(event));
         refers_to(&split.id) || refers_to(split.other_key.as_str()) && !refers_to(split.person_key.as_str())

@@ -18,9 +18,11 @@ use db::{Error, Store};
 use ledger::line;
 use model::event::SubscriptionId;
 
-/// Returns the messages to `subscriptions`, by delivery ID, for the changes that were published as `events` and still hold.
+/// Rebuilds lost notifications of person merges and splits. Returns the messages to `subscriptions`, by delivery ID, for the
+/// changes that were published under the event IDs `events` and are not superseded.
 ///
-/// A merge that was republished for a late record is not included, because the note that its IDs came from is not kept.
+/// A merge that was republished for a concurrently stored record is not included, because the queue entry that its IDs came
+/// from is not kept.
 ///
 /// # Errors
 /// The database failed, or an archive file about these persons cannot be read.
@@ -51,9 +53,11 @@ pub async fn lost_notifications(
     Ok(messages)
 }
 
-/// Returns whether one of the change's keys was retired or split since. Changes with the same time supersede each other.
+/// Returns whether a later merge or split in `all` retired or split one of the person keys of `change`. Changes with the same
+/// time supersede each other.
 ///
-/// A later time or a later revision is enough, because a clock may be behind and a change of format 1 has no revision.
+/// A later time or a later index `revision` is enough, because a clock may be behind and a change from database format 1 has no
+/// revision.
 fn is_superseded(change: &IdentityEvent, revision: i64, all: &[RevisedEvent]) -> bool {
     let keys = [change.person_key.as_str(), change.other_key.as_str()];
     all.iter().any(|RevisedEvent { event: other, revision: other_revision }| {

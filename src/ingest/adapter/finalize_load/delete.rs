@@ -16,7 +16,8 @@ use sources::{
 /// Deletions per transaction.
 const BATCH: i64 = 512;
 
-/// Makes the deletions of a load, batch by batch. Returns `false` if cancelled first.
+/// Publishes a deletion event for each known record that a full load lacks, batch by batch, and then marks the load as done.
+/// Returns `false` if cancelled first.
 pub(super) async fn delete(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Result<bool, Error> {
     // Keep a cursor, so that the remaining keys are scanned once and not once per batch.
     let mut after = String::new();
@@ -53,7 +54,8 @@ struct VanishedKey {
     sequence: i64,
 }
 
-/// Returns the next keys to delete, with their tombstones decrypted.
+/// Returns the next batch of known record keys after the cursor `after` that a full load lacks, each with the decrypted data
+/// for its deletion event.
 async fn vanished(ingestor: &Ingestor, load: &EndedLoad, after: &str) -> Result<Vec<VanishedKey>, Error> {
     let keys = loads::vanished_keys(&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str()), after, BATCH).await?;
     let open = |key: loads::VanishedKey| {
@@ -89,7 +91,8 @@ fn to_deletion(load: &EndedLoad, VanishedKey { tombstone, sequence, .. }: &Vanis
     }
 }
 
-/// Removes the keys whose deletions are on the bus, and counts each deletion once, even if another process was first.
+/// Removes the known record keys whose deletion `events` are on the bus, and counts each deletion once for reconciliation, even
+/// if another process was first.
 async fn commit_deletions(
     ingestor: &Ingestor,
     object: &str,

@@ -16,7 +16,8 @@ use sources::{
 /// Keys are dated more than a year in the future.
 const FUTURE_DATED_KEYS: Code = Code::new(3511);
 
-/// Creates a dead letter with the number of future-dated keys, if there are any. Returns `false` if cancelled first.
+/// Creates a dead letter that reports how many of a full load's known records are dated more than a year in the future, if any.
+/// Returns `false` if cancelled first.
 pub(super) async fn report(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Result<bool, Error> {
     let horizon = horizon();
     // A deletion scan deletes whatever it lacks, and a counter may have any value.

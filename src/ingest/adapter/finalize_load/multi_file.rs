@@ -10,13 +10,15 @@ use sources::{
     repository::loads::{self, EndedLoad, LoadState},
 };
 
-/// Whether the next file may contain the keys that this one lacks. Whether it is a part or a correction, it supersedes this load.
+/// Returns whether the `next` file may contain the records that the full load `load` lacks, judging by the file names. Whether
+/// it is a further part or a correction, it supersedes `load`.
 pub(super) fn continues_in(load: &EndedLoad, next: &Load) -> bool {
     load.state == LoadState::Ended && !load.is_late && next.full.is_some() && may_be_parts(&load.file, &next.file)
 }
 
-/// Counts the unread rows of the other parts, any of which may be a vanished key. For a late file, rejected rows count too,
-/// because their keys were not known yet. A file with no remaining key was replaced by a correction and is not a part.
+/// Counts the unreadable rows in the other files of a multi-file full load, any of which may be a record that seems to have
+/// vanished. For a late file, rejected rows count too, because their keys were not known yet. A file with no remaining key was
+/// replaced by a correction and is skipped.
 pub(super) async fn unread(ingestor: &Ingestor, load: &EndedLoad) -> Result<i64, Error> {
     let (store, load) = (&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str()));
     let mut unread = 0;

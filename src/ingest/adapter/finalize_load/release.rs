@@ -10,7 +10,8 @@ use sources::{
     repository::loads::{self, EndedLoad, KeyCounts, LoadId},
 };
 
-/// Returns the load if its deletions may be made.
+/// Recounts the missing records of a full load that an operator has released, and returns the load if they may be deleted. If
+/// too many more are missing than the operator saw, holds it again and returns `None`.
 pub(super) async fn recheck_released(ingestor: &mut Ingestor, object: &str, load: EndedLoad) -> Result<Option<EndedLoad>, Error> {
     let (store, system) = (ingestor.shared.store.clone(), ingestor.spec.slug.clone());
     let id = LoadId { system: system.as_str(), object, id: &load.id };

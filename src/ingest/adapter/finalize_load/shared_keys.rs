@@ -8,8 +8,9 @@ use sources::{
     repository::loads::{self, EndedLoad, LoadId},
 };
 
-/// Returns the load to decide on. For a deletion scan, it has the unread rows and the lowest limit of all objects that share its
-/// keys. Returns `None` until all of them are read. If that never happens, the next scan supersedes it.
+/// Returns `load` with the unreadable rows and the strictest deletion limit of all source objects (such as tables) that share
+/// its record keys in a scan for deleted rows. Other loads are returned unchanged. Returns `None` until all those objects are
+/// read. If that never happens, the next scan supersedes the load.
 pub(super) async fn combined_load(ingestor: &Ingestor, object: &str, load: &EndedLoad) -> Result<Option<EndedLoad>, Error> {
     let mut combined = load.clone();
     if load.sequence != i64::MAX {

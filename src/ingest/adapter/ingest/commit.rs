@@ -65,8 +65,8 @@ impl Ingestor {
         tx.commit().await
     }
 
-    /// Closes the file-level dead letters of the files in this batch. A file that was rejected whole may be readable after an
-    /// adapter change.
+    /// Closes the dead letters that rejected a whole file, for the files that this batch has now read, and returns the audit
+    /// log entries. Such a file may become readable after an adapter change.
     async fn close_file_dead_letters(&self, tx: &mut Tx, batch: &Batch) -> Result<Vec<Entry>, Error> {
         let mut firsts: Vec<&Row> = batch.rows.iter().collect();
         firsts.dedup_by(|one, other| row_dead_letters::file_origin(&one.origin) == row_dead_letters::file_origin(&other.origin));
@@ -99,15 +99,17 @@ pub(crate) fn rejection_entry(dead_letter: &DeadLetter) -> Entry {
     }
 }
 
-/// Counts the distinct occurrences, which are the unit of reconciliation. One source row may yield the same record twice.
+/// Counts the distinct occurrence IDs (one per record and source row) among `events`, which is what reconciliation counts. One
+/// source row may yield the same record twice.
 fn count_occurrences(events: &[Event]) -> usize {
     events.iter().map(|event| &event.occurrence).collect::<std::collections::HashSet<_>>().len()
 }
 
-/// Returns whether another file object has the same `files` and a common dataset, and so may produce the same occurrence.
+/// Returns whether another source object of this file adapter has the same `files` pattern as `object` and a common dataset,
+/// and so may produce the same occurrence ID (reconciliation's unit).
 ///
-/// An occurrence depends on the file content and the row, not on the object or sheet. Objects with their own `files`, such as
-/// a full file and its deltas, avoid the cost of recording every occurrence.
+/// An occurrence ID depends on the file content and the row, not on the object or sheet. Objects with their own `files`, such
+/// as a full file and its deltas, avoid the cost of storing every occurrence ID.
 pub(crate) fn has_overlapping_object(spec: &AdapterSpec, object: &str) -> bool {
     let Some(this) = spec.object(object).filter(|_| spec.kind == SourceKind::File) else { return false };
     let overlaps = |other: &ObjectSpec| {
@@ -117,26 +119,26 @@ pub(crate) fn has_overlapping_object(spec: &AdapterSpec, object: &str) -> bool {
     spec.objects.iter().any(overlaps)
 }
 
-/// Records the events' occurrences and returns how many were not yet counted by another object. They get no ordering key,
-/// because the order of the files decides which version is later.
+/// Stores the events' occurrence IDs, and returns how many had not yet been counted for reconciliation through another source
+/// object. They get no row-order sort key, because the order of the files decides which version is later.
 pub(crate) async fn count_new_occurrences(tx: &mut Tx, events: &[Event]) -> Result<usize, Error> {
     let now = clock::millis();
     let records: Vec<(&Event, i64)> = events.iter().map(|event| (event, now)).collect();
     Ok(insert_new_occurrences(tx, &records).await?.len())
 }
 
-/// Records the occurrences with their ordering keys, and returns the ones that were not counted before. The keys are on the
-/// same scale as those of dead letters.
+/// Stores each event's occurrence ID with its row-order sort key, and returns the IDs that reconciliation has not counted
+/// before. The sort keys are comparable with those of dead letters.
 ///
-/// The rows are kept permanently, like `arrival`. A page or push may repeat at any time, and counting it twice would show as
-/// a gap in reconciliation.
+/// The rows are kept permanently, like `arrival`. A page or push may repeat at any time, and counting it twice would show as a
+/// gap in reconciliation.
 pub(crate) async fn insert_new_occurrences(tx: &mut Tx, records: &[(&Event, i64)]) -> Result<Vec<String>, Error> {
     let occurrences: Vec<_> = records.iter().map(|(event, order_key)| (&event.occurrence, *order_key)).collect();
     ledger::repository::arrival::insert_counted(tx, &occurrences).await
 }
 
-/// Advances the position with a compare-and-swap against `previous`. This fails if another reader, such as a previous process
-/// that is still running, has moved it. The records would otherwise be counted twice.
+/// Advances a source object's read position with a compare-and-swap against `previous`. This fails if another reader, such as a
+/// previous process that is still running, has moved it. The records would otherwise be counted twice.
 async fn save_position(tx: &mut Tx, system: &System, object: &str, previous: &Position, next: &Position) -> Result<(), Error> {
     if !polling::swap_position(tx, system.as_str(), object, previous, next).await? {
         return Err(Error::Conflict(format!("the position of `{object}` was moved by another reader")));

@@ -8,14 +8,16 @@ use db::{Arg, Error, Row, Store, Tx};
 use model::clock;
 use sources::Position;
 
-/// Loads the position of an object's normal polling.
+/// Loads the position from which normal polling continues to read a source object (one table or file pattern of an adapter).
+/// Returns the default position if none is stored.
 pub async fn load_position(store: &Store, system: &str, object: &str) -> Result<Position, Error> {
     let sql = "SELECT position FROM position WHERE system = $1 AND object = $2";
     let rows = store.read(sql, &[system.into(), object.into()]).await?;
     Ok(rows.first().and_then(|row| serde_json::from_str(row.str(0)).ok()).unwrap_or_default())
 }
 
-/// Stores an object's position. Returns `false`, and changes nothing, if the stored position is not `previous`.
+/// Stores the read position of a source object (one table or file pattern) with a compare-and-swap. Returns `false`, and
+/// changes nothing, if the stored position is not `previous`.
 pub(crate) async fn swap_position(
     tx: &mut Tx,
     system: &str,
@@ -30,7 +32,7 @@ pub(crate) async fn swap_position(
     Ok(tx.execute(sql, &args).await? != 0)
 }
 
-/// Stores the result of a poll. `reason` is empty after a success.
+/// Stores the time and result of a source system's latest poll. `reason` is the error message, or empty after a success.
 pub(crate) async fn save_poll_status(store: &Store, system: &str, reason: &str) -> Result<(), Error> {
     let sql = "INSERT INTO source_turn (system, at, since, reason) VALUES ($1, $2, $2, $3) ON CONFLICT (system) DO UPDATE SET \
                    since = CASE WHEN (source_turn.reason = '') = (excluded.reason = '') THEN source_turn.since ELSE excluded.since END, \
@@ -38,7 +40,8 @@ pub(crate) async fn save_poll_status(store: &Store, system: &str, reason: &str) 
     store.write(sql, &[system.into(), clock::millis().into(), reason.into()]).await.map(drop)
 }
 
-/// Marks systems as failing without a poll, so `at` is unchanged. A previously healthy source counts as failing since its last poll.
+/// Marks source systems as failing for `reason` without polling them, so the time of their last poll is unchanged. A previously
+/// healthy source counts as failing since its last poll.
 pub(crate) async fn mark_failing(store: &Store, systems: &[String], reason: &str) -> Result<(), Error> {
     let sql = "INSERT INTO source_turn (system, at, since, reason) SELECT value ->> 0, 0, CAST($3 AS BIGINT), $2 FROM {rows} \
                        WHERE true ON CONFLICT (system) DO UPDATE SET reason = excluded.reason, \
@@ -46,7 +49,7 @@ pub(crate) async fn mark_failing(store: &Store, systems: &[String], reason: &str
     store.write(sql, &[Arg::rows(systems), reason.into(), clock::millis().into()]).await.map(drop)
 }
 
-/// Deletes the status of those `systems` that are failing for this reason.
+/// Deletes the poll status of each of `systems` whose stored error message is exactly `reason`.
 pub(crate) async fn clear_failure(store: &Store, systems: &[String], reason: &str) -> Result<(), Error> {
     let sql = "DELETE FROM source_turn WHERE reason = $2 AND system IN (SELECT value ->> 0 FROM {rows})";
     store.write(sql, &[Arg::rows(systems), reason.into()]).await.map(drop)
@@ -65,7 +68,8 @@ pub async fn poll_results(store: &Store) -> Result<Vec<PollResult>, Error> {
     Ok(rows.iter().map(|row| PollResult { system: row.text(0), reason: row.text(1) }).collect())
 }
 
-/// Returns whether a system was polled before `since`, and no deletion scan has been requested from then on.
+/// Returns whether a source system was polled before the time `since`, and no scan for its deleted rows has been requested from
+/// then on.
 pub(crate) async fn lacks_deletion_scan(store: &Store, system: &str, since: i64) -> Result<bool, Error> {
     let sql = "SELECT 1 FROM source_turn WHERE system = $1 AND at > 0 AND since < $2 \
                AND NOT EXISTS (SELECT 1 FROM reread WHERE system = $1 AND listing = 1 AND asked_at >= $2)";
@@ -83,7 +87,8 @@ pub struct AuditResult {
     pub reason: String,
 }
 
-/// Returns the latest audit results of all sources.
+/// Returns the result of the latest audit of every source object (table or file pattern): how many rows were scanned, and how
+/// many never reached the hub.
 ///
 /// # Errors
 /// The database failed.
@@ -108,7 +113,8 @@ pub(crate) struct AuditFinding<'a> {
     pub reason: String,
 }
 
-/// Replaces the audit results of some of a system's objects.
+/// Stores what an audit of a source system found, replacing the earlier result of each source object (table or file pattern) in
+/// `findings`.
 pub(crate) async fn save_audit(store: &Store, system: &str, findings: &[AuditFinding<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) \
                SELECT $2, value ->> 0, $3, CAST(value ->> 1 AS BIGINT), CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
@@ -117,14 +123,14 @@ pub(crate) async fn save_audit(store: &Store, system: &str, findings: &[AuditFin
     store.write(sql, &[(&rows).into(), system.into(), clock::millis().into()]).await.map(drop)
 }
 
-/// Sets the reason in an object's audit result, and keeps its counts.
+/// Sets the problem (`reason`) in the audit result of a source object (table or file pattern), and keeps its row counts.
 pub(crate) async fn set_audit_reason(store: &Store, system: &str, object: &str, reason: &str) -> Result<(), Error> {
     let sql = "INSERT INTO audit (system, object, at, seen, missing, reason) VALUES ($1, $2, $3, 0, 0, $4) \
                ON CONFLICT (system, object) DO UPDATE SET reason = excluded.reason";
     store.write(sql, &[system.into(), object.into(), clock::millis().into(), reason.into()]).await.map(drop)
 }
 
-/// Deletes a system's audit results, except those of `objects`.
+/// Deletes a source system's audit results, except those of the source objects (tables or file patterns) in `objects`.
 pub(crate) async fn retain_audits(store: &Store, system: &str, objects: &[&str]) -> Result<(), Error> {
     let sql = "DELETE FROM audit WHERE system = $2 AND object NOT IN (SELECT value ->> 0 FROM {rows})";
     let rows: Value = objects.iter().map(|object| json!([object])).collect();
@@ -139,7 +145,8 @@ pub struct LastRead {
     pub failing_since: Option<i64>,
 }
 
-/// Returns the last poll of each source. It omits failing sources without a position, which may never have been read.
+/// Returns the time of each source system's last poll, and since when it has been failing. Omits failing sources without a
+/// stored read position, which may never have been read.
 pub async fn last_reads(store: &Store) -> Result<Vec<LastRead>, Error> {
     let sql = "SELECT system, at, since, reason FROM source_turn WHERE reason = '' OR system IN (SELECT system FROM position)";
     let rows = store.read(sql, &[]).await?;
@@ -160,7 +167,7 @@ pub async fn systems_polled_after(store: &Store, time: i64) -> Result<Vec<String
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the time at which each source's position last changed.
+/// Returns, by source system, the time in Unix milliseconds at which any of its read positions was last stored.
 ///
 /// # Errors
 /// The database failed.

@@ -68,14 +68,15 @@ pub async fn list(store: &Store, system: Option<&str>, limit: i64) -> Result<Vec
     Ok(rows.iter().map(job_from_row).collect())
 }
 
-/// Returns the system's next job to start or resume.
+/// Returns the source system's oldest open reread job, which is the next to start or resume. `None` if there is none.
 pub(crate) async fn next(store: &Store, system: &str) -> Result<Option<RereadJob>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM reread WHERE system = $1 AND state = 'open' ORDER BY asked_at, id, turn LIMIT 1");
     Ok(store.read(&sql, &[system.into()]).await?.first().map(job_from_row))
 }
 
-/// Restarts a running plain reread of a whole object. A new request would be deduplicated against it, and it may already be past
-/// the rows in question.
+/// Restarts an open reread of a whole source object (table or file pattern) from the beginning, unless it redelivers records or
+/// scans for deletions. A new request would be deduplicated against it, and it may already be past the rows that the caller
+/// needs reread.
 pub(crate) async fn rewind(store: &Store, system: &str, object: &str) -> Result<(), Error> {
     let sql = "UPDATE reread SET position = 'null' WHERE system = $1 AND object = $2 AND state = 'open' AND since = '' \
                AND deliver = 0 AND listing = 0";
@@ -89,8 +90,8 @@ pub struct IncompleteReread {
     pub object: String,
 }
 
-/// Returns the objects whose reread stopped for a reason with this prefix, unless a later reread covered at least the same
-/// scope and completed.
+/// Returns the source objects (tables or file patterns) whose reread stopped for a reason with this prefix, unless a later
+/// reread covered at least the same scope and completed.
 pub(crate) async fn incomplete(store: &Store, reason_prefix: &str) -> Result<Vec<IncompleteReread>, Error> {
     let sql = "SELECT DISTINCT system, object FROM reread earlier WHERE state = 'stopped' AND reason LIKE $1 AND NOT EXISTS \
                (SELECT 1 FROM reread later WHERE later.state = 'done' AND later.system = earlier.system AND later.object = earlier.object \
@@ -99,12 +100,14 @@ pub(crate) async fn incomplete(store: &Store, reason_prefix: &str) -> Result<Vec
     Ok(rows.iter().map(|row| IncompleteReread { system: row.text(0), object: row.text(1) }).collect())
 }
 
-/// Returns whether any job of a reread is open.
+/// Returns whether the reread request `id` still has an unfinished job. A request has one job per source object (table or file
+/// pattern).
 pub(crate) async fn is_open(store: &Store, id: &str) -> Result<bool, Error> {
     Ok(!store.read("SELECT 1 FROM reread WHERE id = $1 AND state = 'open' LIMIT 1", &[id.into()]).await?.is_empty())
 }
 
-/// Returns whether other objects of the same reread are still open.
+/// Returns whether the reread request that `job` belongs to still has an open job for another source object (table or file
+/// pattern).
 pub(crate) async fn has_open_siblings(store: &Store, job: &RereadJob) -> Result<bool, Error> {
     let sql = "SELECT 1 FROM reread WHERE id = $1 AND object <> $2 AND state = 'open' LIMIT 1";
     Ok(!store.read(sql, &[job.id.as_str().into(), job.object.as_str().into()]).await?.is_empty())
@@ -125,7 +128,8 @@ pub(crate) struct NewReread<'a> {
     pub asked_at: i64,
 }
 
-/// Inserts one job per object, except for duplicates. Returns whether it inserted any.
+/// Inserts one reread job per source object (table or file pattern) of the request, except for duplicates of existing jobs.
+/// Returns whether it inserted any.
 pub(crate) async fn insert_jobs(tx: &mut Tx, reread: &NewReread<'_>) -> Result<bool, Error> {
     let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, refused, reason, asked_at, at) \
                SELECT $2, $3, value ->> 0, CAST(value ->> 1 AS BIGINT), $4, $5, $6, $8, 'open', 'null', 0, 0, 0, 0, '', $7, $7 FROM {rows} \
@@ -146,7 +150,7 @@ pub(crate) async fn insert_jobs(tx: &mut Tx, reread: &NewReread<'_>) -> Result<b
     Ok(tx.execute(sql, &args).await? != 0)
 }
 
-/// Stops a system's open jobs and returns their number.
+/// Stops a source system's open reread jobs, and returns how many it stopped.
 pub(crate) async fn stop_jobs(tx: &mut Tx, system: &str) -> Result<u64, Error> {
     let sql = "UPDATE reread SET state = 'stopped', at = $2 WHERE system = $1 AND state = 'open'";
     tx.execute(sql, &[system.into(), clock::millis().into()]).await
@@ -161,7 +165,8 @@ pub(crate) struct StepCounts {
     pub rejected: i64,
 }
 
-/// Advances a job's position and adds to its counts. Returns `false` if it is no longer open at the position in `job`.
+/// Advances a reread job's read position and adds to its counts. `is_done` also marks it as finished. Returns `false`, and
+/// changes nothing, if the job is no longer open at the position in `job`.
 pub(crate) async fn advance(
     tx: &mut Tx,
     job: &RereadJob,
@@ -186,13 +191,13 @@ pub(crate) async fn advance(
     Ok(tx.execute(sql, &args).await? != 0)
 }
 
-/// Marks a job as stopped for this reason, whatever its state.
+/// Marks a reread job as stopped for this reason, even if it has already finished.
 pub(crate) async fn mark_incomplete(tx: &mut Tx, job: &RereadJob, reason: &str) -> Result<(), Error> {
     let sql = "UPDATE reread SET reason = $3, state = 'stopped' WHERE id = $1 AND object = $2";
     tx.execute(sql, &[job.id.as_str().into(), job.object.as_str().into(), reason.into()]).await.map(drop)
 }
 
-/// Stores why an open job is not making progress. `is_fatal` also stops it.
+/// Stores the error that keeps an open reread job from making progress. `is_fatal` also stops the job.
 pub(crate) async fn save_failure(store: &Store, job: &RereadJob, reason: &str, is_fatal: bool) -> Result<(), Error> {
     let sql = "UPDATE reread SET reason = $3, state = $4, at = $5 WHERE id = $1 AND object = $2 AND state = 'open'";
     let state = if is_fatal { "stopped" } else { "open" };
@@ -212,7 +217,8 @@ pub(crate) struct ObjectState {
     pub deferred: String,
 }
 
-/// Stores the states of distinct objects. An empty content key keeps the published version that is already stored.
+/// Stores which version of each record the reread `id` has published or deferred. `states` must have distinct record IDs. An
+/// empty content key keeps the published version that is already stored.
 pub(crate) async fn save_versions(tx: &mut Tx, id: &str, states: Vec<(&str, ObjectState)>, read_at: i64) -> Result<(), Error> {
     let sql = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt, read_at) \
                    SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4, CAST($4 AS BIGINT) FROM {rows} WHERE true \
@@ -234,21 +240,21 @@ pub(crate) struct DeferredVersion {
     pub event: String,
 }
 
-/// Returns the first deferred versions of a reread, in reading order.
+/// Returns up to `limit` record versions that the reread `id` has held back until its end, in reading order.
 pub(crate) async fn deferred_versions(store: &Store, id: &str, limit: i64) -> Result<Vec<DeferredVersion>, Error> {
     let sql = "SELECT object_id, doubt FROM reread_word WHERE id = $1 AND doubt <> '' ORDER BY place, object_id LIMIT $2";
     let rows = store.read(sql, &[id.into(), limit.into()]).await?;
     Ok(rows.iter().map(|row| DeferredVersion { object: row.text(0), event: row.text(1) }).collect())
 }
 
-/// Drops these deferred versions of a reread.
+/// Discards these record versions, which the reread `id` had held back until its end.
 pub(crate) async fn clear_deferred(tx: &mut Tx, id: &str, versions: &[DeferredVersion]) -> Result<(), Error> {
     let sql = "UPDATE reread_word SET doubt = '' WHERE id = $2 AND object_id IN (SELECT value ->> 0 FROM {rows})";
     let rows: Value = versions.iter().map(|version| json!([version.object])).collect();
     tx.execute(sql, &[(&rows).into(), id.into()]).await.map(drop)
 }
 
-/// Drops the deferred versions of objects for which the reread has published nothing.
+/// Discards the record versions that the reread `id` has held back, for the records of which it has published no version.
 pub(crate) async fn clear_deferred_of_unpublished(tx: &mut Tx, id: &str) -> Result<(), Error> {
     let sql = "UPDATE reread_word SET doubt = '' WHERE id = $1 AND doubt <> '' AND said = ''";
     tx.execute(sql, &[id.into()]).await.map(drop)
@@ -259,17 +265,19 @@ const DELETE_VERSIONS_CHUNK: &str = "DELETE FROM reread_word WHERE id = $1 \
      AND NOT EXISTS (SELECT 1 FROM reread WHERE id = $1 AND state = 'open') \
      AND object_id IN (SELECT object_id FROM reread_word WHERE id = $1 ORDER BY object_id LIMIT 1000)";
 
-/// Deletes one chunk of a reread's stored versions and returns its size. Deletes nothing while one of its jobs is open.
+/// Deletes up to 1,000 of the rows in which the reread `id` tracks its published and deferred record versions, and returns how
+/// many. Deletes nothing while one of its jobs is open.
 pub(crate) async fn delete_versions_chunk(store: &Store, id: &str) -> Result<u64, Error> {
     store.write(DELETE_VERSIONS_CHUNK, &[id.into()]).await
 }
 
-/// Like [`delete_versions_chunk`], in a transaction.
+/// Deletes up to 1,000 of the reread's rows that track record versions, like [`delete_versions_chunk`] but in a transaction.
+/// Returns how many it deleted.
 pub(crate) async fn delete_versions_chunk_in(tx: &mut Tx, id: &str) -> Result<u64, Error> {
     tx.execute(DELETE_VERSIONS_CHUNK, &[id.into()]).await
 }
 
-/// Returns the id of the next reread that has stored versions.
+/// Returns the first reread ID after `after` that still has rows tracking its record versions, or `None` if there is none.
 pub(crate) async fn next_with_versions(store: &Store, after: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT id FROM reread_word WHERE id > $1 ORDER BY id LIMIT 1";
     Ok(store.read(sql, &[after.into()]).await?.first().map(|row| row.text(0)))
@@ -298,7 +306,8 @@ pub(crate) enum RecordTrace {
     Rejected { partition: String },
 }
 
-/// Returns the stored state of these records for the reread `id`, in one round trip.
+/// Returns what the hub already knows about reread records, in one round trip: their arrivals, the routers' latest versions,
+/// the versions handled by the reread `id`, and the partitions with dead letters from routing.
 pub(crate) async fn record_traces(store: &Store, id: &str, records: &[RecordIds<'_>]) -> Result<Vec<RecordTrace>, Error> {
     let ids: Value = records.iter().map(|ids| json!([ids.first_occurrence, ids.occurrence, ids.object, ids.partition])).collect();
     let zero = "CAST(0 AS BIGINT)";
@@ -345,7 +354,8 @@ pub(crate) struct MissingIds<'a> {
     pub object: &'a str,
 }
 
-/// Returns the ids that still have no arrival, no version of their object and no dead letter.
+/// Returns the IDs in `missing` of which the hub still has no trace: no router has counted the record, no version of it is
+/// stored, and it has no dead letter.
 pub(crate) async fn still_missing(store: &Store, missing: &[MissingIds<'_>]) -> Result<FxHashSet<String>, Error> {
     let sql = "SELECT value ->> 0 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM arrival WHERE occurrence = value ->> 0 \
                    AND state <> 'early') AND NOT EXISTS (SELECT 1 FROM fence WHERE object_id = value ->> 1) \

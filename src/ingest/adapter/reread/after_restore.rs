@@ -19,7 +19,8 @@ use sources::SourceContext;
 const MAX_ATTEMPTS: usize = 6;
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
-/// Requeues the archived files if the system is a file source and its reread for a restore is open.
+/// After a database restore, moves the files archived since the backup back into the drop folder, with a few retries. Does
+/// nothing unless the system is a file source with an open reread for the restore.
 pub(super) async fn requeue_archived_files(spec: &AdapterSpec, shared: &AdapterContext, context: &SourceContext) {
     if spec.kind != SourceKind::File || !shared.control.has_open_reread(spec.slug.as_str()) {
         return;

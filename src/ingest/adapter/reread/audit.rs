@@ -35,13 +35,15 @@ const WINDOW_START_SECS: u64 = 3600;
 const WINDOW_SECS: u64 = 3 * 3600;
 
 impl AuditResult {
-    /// Whether the source reports a total that includes rows its pages do not return. Such rows cannot be audited.
+    /// Returns whether the audit found that the source API reports a total that includes rows its pages do not return. Such
+    /// rows cannot be audited.
     pub fn is_below_total(&self) -> bool {
         self.reason == BELOW_TOTAL.to_string()
     }
 }
 
-/// Scans a source and stores how many of its rows never arrived.
+/// Scans a source system from the start, and stores and returns how many of its rows never reached the hub. `object` limits the
+/// scan to one source object (table or file pattern).
 ///
 /// # Errors
 /// The source or the database could not be read.
@@ -78,19 +80,21 @@ pub async fn audit(
     Ok(reports)
 }
 
-/// After a full audit, deletes the results of objects that no longer exist, and any failed nightly audit (stored with an empty
-/// object name).
+/// After an audit of a whole source system, deletes the results of source objects (tables or file patterns) that are not in
+/// `reports`, and any failed nightly audit (stored with an empty object name).
 async fn delete_stale_results(store: &Store, system: &str, reports: &[DryRunReport]) -> Result<(), Error> {
     let objects: Vec<&str> = reports.iter().map(|report| report.object.as_str()).collect();
     polling::retain_audits(store, system, &objects).await
 }
 
-/// Records that a poll returned fewer rows than the server's total. The finding stays until an audit of the object clears it.
+/// Stores as an audit finding that polling one source object of an API returned fewer rows than the server's reported total.
+/// The finding stays until an audit of the object clears it.
 pub(crate) async fn record_below_total(store: &Store, system: &str, object: &str) -> Result<(), Error> {
     polling::set_audit_reason(store, system, object, &BELOW_TOTAL.to_string()).await
 }
 
-/// Audits a system every night until cancelled. The audit runs alongside normal polling and changes no records.
+/// Checks every night, until cancelled, that all rows of the adapter in `dir` have reached the hub. The audit runs alongside
+/// normal polling and changes no records. For a source with polled full loads, it then requests a scan for deleted rows.
 pub fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContext) -> BoxFuture<'static, ()> {
     Box::pin(nightly_loop(dir, context, shared))
 }
@@ -129,8 +133,8 @@ async fn nightly_loop(dir: PathBuf, context: SourceContext, shared: AdapterConte
     }
 }
 
-/// Requests last night's deletion scan if it was missed. Otherwise a hub that is off at night would never delete anything. The
-/// audit is not caught up, because it changes nothing and would restart on every startup.
+/// Requests last night's scan for rows deleted at the source, if it was missed. Otherwise a hub that is off at night would
+/// never delete anything. The nightly audit is not caught up, because it changes nothing and would restart on every startup.
 pub async fn catch_up_deletion_scan(spec: &AdapterSpec, shared: &AdapterContext) {
     let slug = spec.slug.as_str();
     if !has_polled_full_loads(spec) || shared.control.is_paused(PauseTarget::Adapter, slug) {
@@ -145,7 +149,8 @@ pub async fn catch_up_deletion_scan(spec: &AdapterSpec, shared: &AdapterContext)
     }
 }
 
-/// Whether last night's deletion scan was missed. A system that was first read after its nightly slot waits for the next night.
+/// Returns whether the source system `slug` missed its last nightly scan for deleted rows. A system that was first read after
+/// its nightly start time waits for the next night.
 async fn is_deletion_scan_missed(store: &Store, slug: &str, now: i64) -> Result<bool, Error> {
     let today = clock::midnight(clock::second_of(now).date()) + i64::try_from(second_of_night(slug)).unwrap_or_default() * 1000;
     let last = if today <= now { today } else { today - clock::DAY_MS };
@@ -157,7 +162,7 @@ fn has_polled_full_loads(spec: &AdapterSpec) -> bool {
         && spec.objects.iter().any(|object| load::has_options(&object.options))
 }
 
-/// Requests a reread that records all keys, in order to detect deleted rows.
+/// Requests a reread that lists all record keys of a source system, in order to detect deleted rows. A failure is only logged.
 async fn request_deletion_scan(store: &Store, keys: &Keys, spec: &AdapterSpec) {
     let request = RereadRequest { deletions: true, ..RereadRequest::default() };
     if let Err(fault) = request_reread(store, keys, spec, &request, "the hub").await {
@@ -165,7 +170,8 @@ async fn request_deletion_scan(store: &Store, keys: &Keys, spec: &AdapterSpec) {
     }
 }
 
-/// Returns the system's nightly slot, in seconds after midnight.
+/// Returns when the nightly audit of the source system `slug` starts, in seconds after midnight. A hash of the name spreads the
+/// systems between 01:00 and 04:00.
 fn second_of_night(slug: &str) -> u64 {
     use std::hash::{Hash, Hasher};
     let mut hasher = FxHasher::default();

@@ -38,8 +38,8 @@ pub struct Item {
 }
 
 impl Item {
-    /// Republishes the record under its original occurrence, to complete what a router started. Receivers that already have it
-    /// recognise the duplicate.
+    /// Prepares a reread record to be published again under its original occurrence ID and reconciliation day (`bookdate`), to
+    /// complete routing that a router left unfinished. Receivers that already have it recognise the duplicate.
     pub fn resume(&mut self, bookdate: &str) {
         self.event.occurrence.clone_from(&self.first);
         bookdate.clone_into(&mut self.event.bookdate);
@@ -52,7 +52,8 @@ impl Item {
         };
     }
 
-    /// Whether the record uses its original occurrence, in which case normal polling counts it.
+    /// Returns whether the reread record carries the occurrence ID that normal polling gives it, in which case normal polling
+    /// counts it for reconciliation.
     pub fn is_resumed(&self) -> bool {
         self.event.occurrence == self.first
     }

@@ -21,7 +21,8 @@ pub struct LatestVersion {
 }
 
 impl LatestVersion {
-    /// Whether the event has the same content and area.
+    /// Returns whether `event` merely repeats this version of the record: the same operation and content, in the same
+    /// administrative area.
     pub fn is_repeated_by(&self, event: &Event) -> bool {
         self.content_key == event.content_key() && !event.moves_from(self.area)
     }
@@ -67,7 +68,8 @@ pub struct RereadContext {
     pub awaiting_answer: bool,
 }
 
-/// Chooses the action for a record by comparing it with the latest version of its object.
+/// Decides whether a reread record is skipped, published or deferred. `last` is the latest version of that record in the hub,
+/// if any. `sequence` (version order) and `content_key` (operation and content hash) describe the reread version.
 pub fn classify(last: Option<&LatestVersion>, sequence: i64, content_key: &str, context: RereadContext) -> RereadAction {
     let if_stale = if context.replaces_dead_letter { RereadAction::PublishLate } else { RereadAction::Skip };
     let if_newer = if context.has_arrived && !context.replaces_dead_letter { RereadAction::Skip } else { RereadAction::Publish };

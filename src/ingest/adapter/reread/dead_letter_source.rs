@@ -58,15 +58,16 @@ impl Source for DeadLetterSource {
         Ok(batch)
     }
 
-    /// Always starts at the beginning, because the query filters by creation time.
+    /// Always returns the start position, whatever time is requested, because the query itself filters dead letters by creation
+    /// time.
     fn since(&self, _: &str, _: &Position) -> Option<Position> {
         Some(Position::default())
     }
 }
 
 impl DeadLetterSource {
-    /// Rebuilds the original row with its header and original clock. Returns `None` if the dead letter does not hold a complete
-    /// row.
+    /// Rebuilds the source row stored in a dead letter, with its header values and the time at which it was first mapped.
+    /// Returns `None` if the dead letter does not hold a complete row.
     fn row(&self, dead_letter: &UnmappedRow) -> Result<Option<Row>, db::Error> {
         let body = db::sealed::open(&self.keys, &dead_letter.body)?;
         let Ok(mut data) = serde_json::from_slice::<serde_json::Value>(&body) else { return Ok(None) };

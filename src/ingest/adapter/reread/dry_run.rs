@@ -55,7 +55,8 @@ pub struct DryRunReport {
     suspects: Vec<Missing>,
 }
 
-/// Scans a source and reports what a reread would do.
+/// Scans a source system without changing anything, and reports for each source object (table or file pattern) how many records
+/// a reread would find changed, missing or rejected.
 ///
 /// # Errors
 /// The request is not valid for this system, or the source or the database could not be read.
@@ -138,13 +139,15 @@ async fn scan_object(
     }
 }
 
-/// A hash is enough to count distinct ids. A prefix is not, because ids share prefixes.
+/// Hashes a record or dead letter ID, so that distinct IDs can be counted without storing them. A prefix would not do, because
+/// IDs share prefixes.
 fn id_hash(id: &str) -> u64 {
     FxBuildHasher.hash_one(id)
 }
 
 impl DryRunReport {
-    /// Checks again for the missing records, which may have been in transit.
+    /// Checks again whether the records reported as missing have reached the hub, because they may have been in transit, and
+    /// lowers the `missing` count accordingly.
     ///
     /// # Errors
     /// The database failed.

@@ -14,8 +14,8 @@ use db::{Error, Store, Tx};
 use ledger::actor::Actor;
 use telemetry::log::redact_numbers;
 
-/// Returns the objects whose reread skipped files, unless a later reread covered at least the same scope and
-/// completed.
+/// Returns the source objects (file patterns) whose reread skipped files, unless a later reread covered at least the same scope
+/// and completed.
 ///
 /// # Errors
 /// The database failed.
@@ -23,7 +23,8 @@ pub async fn incomplete(store: &Store) -> Result<Vec<IncompleteReread>, Error> {
     rereads::incomplete(store, &FILES_SKIPPED.to_string()).await
 }
 
-/// Stops a system's rereads and returns the number of unfinished objects. Records that were already published are not recalled.
+/// Stops a source system's open reread jobs, writes that decision to the audit log, and returns how many jobs it stopped.
+/// Records that were already published are not recalled.
 ///
 /// # Errors
 /// The database failed.
@@ -36,8 +37,8 @@ pub async fn stop(store: &Store, system: &str, by: Actor<'_>) -> Result<u64, Err
     tx.commit().await.map(|()| stopped)
 }
 
-/// Deletes the stored versions of finished, stopped and failed rereads. There is one row per published record, so this runs in
-/// chunks, separately from completion and [`stop`].
+/// Deletes the rows in which finished, stopped and failed rereads tracked their record versions. There is one row per published
+/// record, so this runs in chunks, separately from completion and [`stop`].
 ///
 /// # Errors
 /// The database failed.
@@ -51,7 +52,8 @@ pub async fn purge_versions(store: &Store, cancel: &CancellationToken) -> Result
 }
 
 impl RereadJob {
-    /// Advances the position and adds to the counts. Fails if another process has advanced or stopped the job.
+    /// Advances the reread job's read position and adds to its counts. `done` also marks it as finished. Fails if another
+    /// process has advanced or stopped the job.
     pub(super) async fn advance(&self, tx: &mut Tx, position: &Value, done: bool, counts: StepCounts) -> Result<(), Error> {
         if !rereads::advance(tx, self, position, done, counts).await? {
             return Err(Error::Conflict(format!("the reread of `{}` was stopped or is running in another process", self.object)));
@@ -59,12 +61,12 @@ impl RereadJob {
         Ok(())
     }
 
-    /// Marks a job that reached the end but skipped some input.
+    /// Marks a reread job that reached the end but skipped some input as stopped, with `reason` as the explanation.
     pub(super) async fn mark_incomplete(&self, tx: &mut Tx, reason: &str) -> Result<(), Error> {
         rereads::mark_incomplete(tx, self, &redact_numbers(reason)).await
     }
 
-    /// Records why the job is not making progress. `is_fatal` also stops it.
+    /// Stores the error that keeps the reread job from making progress. `is_fatal` also stops the job.
     pub(super) async fn fail(&self, store: &Store, reason: &str, is_fatal: bool) -> Result<(), Error> {
         rereads::save_failure(store, self, &redact_numbers(reason), is_fatal).await
     }

@@ -23,8 +23,9 @@ pub struct MissedUpdates {
 }
 
 impl MissedUpdates {
-    /// Checks the next record, in source order. `watermark` is the row's watermark, and polls no longer look before `reached`.
-    /// Returns a newer version that no poll will find, because it was committed late or stamped by a clock that was set back.
+    /// Checks the next scanned record, in source order, for an update that polling missed. Returns it if it is newer than the
+    /// hub's version but its row's `watermark` is before `reached`, where polls no longer look. It was then committed late or
+    /// stamped by a clock that was set back.
     pub fn check(&mut self, spec: &AdapterSpec, item: &Item, row: &Row, watermark: i64, reached: i64) -> Option<Missing> {
         let object = FxBuildHasher.hash_one(item.object.as_str());
         let is_in_order = watermark.div_euclid(1000) == item.event.sequence.div_euclid(1000);
@@ -43,15 +44,15 @@ impl MissedUpdates {
             .then(|| Missing { id: item.first.as_str().to_owned(), object: String::new() })
     }
 
-    /// At the end of a table, counts the objects whose row reverted to an earlier time, or to an earlier state with the same
-    /// time.
+    /// At the end of a table scan, counts the records whose source row has reverted to an earlier time than the hub's version,
+    /// or to an earlier state with the same time.
     pub fn reverted_count(&self) -> u64 {
         self.unmatched.len() as u64
     }
 }
 
-/// Whether this row is the only possible source of its object's latest version. False if another row, possibly deleted, could
-/// have produced it. Also false for API pages, which may be minutes old when they are classified.
+/// Returns whether this table row is the only possible source of the hub's latest version of the record. False if another row,
+/// possibly deleted, could have produced it. Also false for API pages, which may be minutes old when they are classified.
 fn is_sole_source(spec: &AdapterSpec, item: &Item, row: &Row) -> bool {
     let datasets = spec.objects.iter().flat_map(|object| &object.datasets);
     let key = spec.object(&row.object).map_or(&[][..], |object| &object.key);

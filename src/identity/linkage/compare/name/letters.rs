@@ -36,8 +36,8 @@ pub(super) fn in_letters(one: &Name, other: &Name) -> Level {
     }
 }
 
-/// Compares a name in Latin letters with one in Chinese characters. Non-pinyin spellings cannot be compared: a passport has
-/// KIM for 金.
+/// Returns the similarity level of a name in Latin letters and a name in Chinese characters. Returns `None` for a non-pinyin
+/// spelling that cannot be compared: a passport has KIM for 金.
 pub(super) fn in_two_scripts(letters: &Name, characters: &Name) -> Option<Level> {
     if letters.spells(characters) {
         return Some(LETTERS);

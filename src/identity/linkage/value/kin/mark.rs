@@ -33,7 +33,8 @@ pub struct OrdinalMark {
 }
 
 impl OrdinalMark {
-    /// Returns all marks in a normalised name.
+    /// Returns every possible ordinal mark in a normalised name. Such marks tell twins or namesakes apart, as in 王丽A, 大王丽 or
+    /// 张伟2.
     pub fn all(chars: &[char]) -> Box<[Self]> {
         let chars = &chars[..chars.len().min(MAX_CHARS)];
         let name = before_remarks(chars);
@@ -74,34 +75,38 @@ impl OrdinalMark {
         Self { is_counter: is_numeral(notation), is_ward_mark, ..Self::of(stem, order) }
     }
 
-    /// For a `(男)` or `(女)` mark, returns the code of that sex and of the opposite sex.
+    /// For a `(男)` or `(女)` mark in a name, returns the code of that sex and of the opposite sex (`"1"` male, `"2"` female).
+    /// `None` for other marks.
     pub fn sexes(self) -> Option<[&'static str; 2]> {
         (self.stem == SEXES).then_some(if self.order == 1 { ["1", "2"] } else { ["2", "1"] })
     }
 
-    /// Returns whether the mark is an unrecognised remark, which may just give a bed or an illness.
+    /// Returns whether this mark comes from an unrecognised bracketed remark in a name, which may distinguish twins or just
+    /// give a bed or an illness.
     pub fn is_unread(self) -> bool {
         self.stem == UNREAD
     }
 
-    /// Returns whether a hospital could have used this mark for a baby of the person called `name`. Compared with 曾士琛, the C
-    /// in 曾士C is an initial.
+    /// Returns whether a hospital could have added this mark (such as A or 甲) to `name` to number that person's twin babies.
+    /// Compared with 曾士琛, the C in 曾士C is an initial.
     pub fn may_count_twins_of(self, name: &[char]) -> bool {
         self.is_ward_mark && self.stem == Self::of(name, 0).stem
     }
 
-    /// Returns whether two marks give the same ordinal for the same name, in any notation.
+    /// Returns whether two name marks give the same position among twins or namesakes for the same name, in any notation, such
+    /// as A and 甲.
     pub fn agrees(self, other: Self) -> bool {
         self.stem == other.stem && self.order == other.order
     }
 
-    /// Returns whether two marks give different ordinals for the same name.
+    /// Returns whether two name marks give different positions among twins or namesakes for the same name, such as 王丽A and 王丽B.
     pub fn contradicts(self, other: Self) -> bool {
         self.stem == other.stem && self.order != other.order && !(self.is_yi && other.is_yi)
     }
 }
 
-/// Returns each possible reading of a mark in a name: the range to remove, and the ordinal.
+/// Returns each way to read part of a name as a mark that numbers twins or namesakes: the character range of the mark, and its
+/// ordinal.
 pub(super) fn mark_readings(chars: &[char]) -> impl Iterator<Item = (Range<usize>, u16)> {
     // Remove the remarks too, because 张天一(子) is not the first son of 张天.
     let suffixes = endings(before_remarks(chars)).map(move |(stem, order)| (stem.len()..chars.len(), order));
@@ -116,7 +121,7 @@ fn before_remarks(chars: &[char]) -> &[char] {
     chars.split(|c| *c == '(').next().unwrap_or_default()
 }
 
-/// Returns the range and the contents of each bracketed remark.
+/// Returns each bracketed remark in a name: its character range including the brackets, and its contents.
 fn remarks(chars: &[char]) -> impl Iterator<Item = (Range<usize>, &[char])> {
     (0..chars.len()).filter(move |at| chars[*at] == '(').map(move |start| {
         let remark = chars[start + 1..].split(|c| *c == ')').next().unwrap_or_default();
@@ -124,17 +129,20 @@ fn remarks(chars: &[char]) -> impl Iterator<Item = (Range<usize>, &[char])> {
     })
 }
 
-/// Returns the ordinal in a remark that says nothing else. 二胎 is none, because it covers both twins of a second birth.
+/// Returns the birth order in a name's bracketed remark, if the remark contains nothing else but a kinship term. 二胎 gives
+/// `None`, because it covers both twins of a second birth.
 fn order_in(remark: &[char]) -> Option<u16> {
     endings(remark).find(|(rest, _)| rest.is_empty() || parse_term(rest).is_some()).map(|(_, order)| order)
 }
 
-/// Returns each possible stem before a trailing mark, with the ordinal. The shortest mark comes first.
+/// Returns each way to split a name into (stem, ordinal) by removing a trailing mark that numbers twins or namesakes, such as A
+/// or 老二. The shortest mark comes first.
 fn endings(chars: &[char]) -> impl Iterator<Item = (&[char], u16)> {
     successors(ordinal(chars), |&(rest, order)| Some((BETWEEN.iter().find_map(|word| strip_word_suffix(rest, word))?, order)))
 }
 
-/// Splits off a trailing ordinal, and returns the preceding characters and its number.
+/// Splits a trailing ordinal such as 2, B or 乙 from a name. Returns the preceding characters and the ordinal's value, or `None`
+/// if there is no ordinal.
 fn ordinal(chars: &[char]) -> Option<(&[char], u16)> {
     let chars = match chars {
         [rest @ .., '号' | '宝' | '毛' | '双' | '婴' | '子' | '女' | ' '] => rest,

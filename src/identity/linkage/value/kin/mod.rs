@@ -35,8 +35,8 @@ const ABOUT: [&str; 7] = ["死者", "逝者", "亡者", "患者", "患儿", "病
 /// Characters that form real names with 小子, 丫头 or 姑娘. Old rural residents are registered like this: 吴二小子.
 const CALLED: &str = "大二三四五六七八九小老黑白胖";
 
-/// Splits a name into the characters of the named person and the relation of the person meant. All brackets must already be
-/// normalised to `(` and `)`.
+/// Splits a name such as 王丽之子 into the named person (王丽) and the relative whom the record is about (son). A plain name gives
+/// `Kinship::OWN`. All brackets must already be normalised to `(` and `)`.
 pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kinship) {
     chars.truncate(MAX_CHARS);
     let counted = mark::mark_readings(&chars).find_map(|(range, order)| {
@@ -46,7 +46,8 @@ pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kinship) {
     counted.unwrap_or_else(|| without_order(chars))
 }
 
-/// Like [`read`], but does not handle an ordinal mark that is separate from the kinship term.
+/// Splits a name into the named person and the relative whom the record is about. Unlike [`read`], it does not handle a birth
+/// order mark that is separate from the kinship term.
 fn without_order(mut chars: Vec<char>) -> (Vec<char>, Kinship) {
     while let Some(start) = chars.iter().position(|c| *c == '(') {
         let inside = chars[start + 1..].split(|c| *c == ')').next().unwrap_or_default();
@@ -60,7 +61,8 @@ fn without_order(mut chars: Vec<char>) -> (Vec<char>, Kinship) {
     if chars.iter().all(char::is_ascii) { in_letters(chars) } else { in_words(chars) }
 }
 
-/// Interprets a bracketed remark as a relation. Returns `None` if the remark is only about the named person.
+/// Interprets the bracketed remark `inside` of a name as a family relation, as in 李国强(妻), and returns (name, relation).
+/// `before` and `after` are the text around the brackets. Returns `None` if the remark is only about the named person.
 fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option<(Vec<char>, Kinship)> {
     // After a kinship term, any further remark is about that same relative.
     if !before.is_empty() && !in_words(before.to_vec()).1.is_own() {
@@ -92,15 +94,16 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
     }
 }
 
-/// Returns whether a remark names another person as the record's subject. It is then unclear whose ID number is given, and a
-/// death must not end the benefits of the person who reported it.
+/// Returns whether a bracketed `remark` after `name` says that the record is about another person, as in 李国强(死者王丽). It is then
+/// unclear whose ID number is given, and a death must not end the benefits of the person who reported it.
 fn is_about_another(name: &[char], remark: &[char]) -> bool {
     let mut named = ABOUT.iter().filter_map(|label| strip_word_prefix(remark, label));
     !name.is_empty()
         && named.any(|other| is_plain_name(other) && !matches!(other.strip_prefix(name), Some([] | ['领' | '办' | '签'])))
 }
 
-/// Returns whether the text after 的 continues a transcribed name, as in 马依的日斯 or 于苏的克·艾力.
+/// Returns whether `rest`, the text after 的 in a name, continues a transcribed name, as in 马依的日斯 or 于苏的克·艾力, so that 的 is not a
+/// possessive.
 fn continues_transcription(rest: &[char]) -> bool {
     rest.contains(&'·') || rest.first().is_some_and(|c| "日里力斯克尔勒丽".contains(*c))
 }
@@ -110,7 +113,8 @@ pub(super) fn is_plain_name(chars: &[char]) -> bool {
     matches!(chars.len(), 2 | 3) && begins_with_surname(chars) && chars.iter().all(|c| is_ideograph(*c))
 }
 
-/// Parses relations that count only inside brackets:
+/// Parses the contents of a bracket in a name as a relation to the named person, or returns `None`. It covers the terms that
+/// count only inside brackets:
 ///
 /// - words that could otherwise end a real name, as in 迈克尔WILSON
 /// - words that say on whose behalf the name is used
@@ -163,8 +167,8 @@ fn outside(chars: &[char]) -> Vec<char> {
     chars.iter().copied().filter(keep).collect()
 }
 
-/// Returns whether a real name only resembles a kinship description. Misreading it would take away its bearer's ID number,
-/// which hospitals use for lookups.
+/// Returns whether the characters are a real name that only resembles a description of a relative, such as 王之双. Misreading it
+/// would take away its bearer's ID number, which hospitals use for lookups.
 fn is_real_name(chars: &[char]) -> bool {
     match chars {
         // 王之双 is a name, but 王之女 is a hospital's shorthand.
@@ -217,7 +221,8 @@ fn in_words(chars: Vec<char>) -> (Vec<char>, Kinship) {
     (chars, Kinship::OWN)
 }
 
-/// Parses a label followed by a parent's name: 新生儿王丽, 女婴-王丽, 母:王丽.
+/// Parses a baby's name written as a label followed by a parent's name: 新生儿王丽, 女婴-王丽, 母:王丽. Returns the parent's name and the
+/// baby's relation to them.
 fn parse_newborn_prefix(chars: &[char]) -> Option<(&[char], Kinship)> {
     // Fast path: most names are shorter than a label plus a name.
     if chars.len() < 4 {
@@ -231,7 +236,8 @@ fn parse_newborn_prefix(chars: &[char]) -> Option<(&[char], Kinship)> {
     (count(name) >= 2).then_some((name, kin))
 }
 
-/// Parses Latin baby markers next to a Chinese name: `B/O王丽`, or `王丽B1` and `王丽B2` for her twins.
+/// Parses Latin baby markers next to a Chinese name: `B/O王丽`, or `王丽B1` and `王丽B2` for her twins. Returns the named person and
+/// the baby's relation to them, or `None` without a marker.
 fn parse_latin_marker(chars: &[char]) -> Option<(Vec<char>, Kinship)> {
     if let [before @ .., 'B', '1'..='9'] = chars {
         let name = trim_connector(before);
@@ -243,7 +249,8 @@ fn parse_latin_marker(chars: &[char]) -> Option<(Vec<char>, Kinship)> {
     Some(in_letters(spaced)).filter(|(_, kin)| !kin.is_own())
 }
 
-/// Parses kinship descriptions in Latin letters: `BABY OF WANG LI`, `B/O WANG LI`, `WANG LI BABY`.
+/// Splits a description in Latin letters (`BABY OF WANG LI`, `B/O WANG LI`, `WANG LI BABY`) into the named person and the
+/// relation. Any other name is returned unchanged with `Kinship::OWN`.
 fn in_letters(chars: Vec<char>) -> (Vec<char>, Kinship) {
     let text: String = chars.iter().collect();
     let words: Vec<&str> = text.split(' ').filter(|word| !word.is_empty()).collect();
@@ -274,7 +281,8 @@ fn count(chars: &[char]) -> usize {
     chars.iter().filter(|c| c.is_alphabetic()).count()
 }
 
-/// Returns the child relation that a hospital may have meant by the last character of 王丽婴 or 王丽子.
+/// Returns the relation (baby, son or daughter) that a hospital may have meant by the last character of a name such as 王丽婴 or
+/// 王丽子. `None` for any other character.
 pub(super) fn ending_in(last: char) -> Option<Kinship> {
     if "婴子女".contains(last) { parse_term(&[last]) } else { None }
 }

@@ -100,8 +100,8 @@ impl Kinship {
         self == Self::OWN
     }
 
-    /// Resolves an ambiguous term using the sex in the ID number. `王丽(女)` with a woman's number is that woman, and `李国强(女)`
-    /// with a man's number is his daughter.
+    /// Resolves an ambiguous kinship term using `sex`, the sex code in the ID number (`"1"` male, `"2"` female). `王丽(女)` with a
+    /// woman's number is that woman, and `李国强(女)` with a man's number is his daughter.
     pub fn resolve_by_sex(self, sex: Option<&str>) -> Self {
         match (self.0 & WOMAN != 0, sex) {
             _ if self.0 & SEX == 0 => self,
@@ -110,7 +110,8 @@ impl Kinship {
         }
     }
 
-    /// Adds an ordinal, if the relation allows several and has no ordinal yet.
+    /// Adds a birth order to the relation, turning "son" into "second son". Returns it unchanged if it already has one, or if a
+    /// person cannot have several such relatives.
     pub(super) fn with_ordinal(self, order: u16) -> Self {
         if MANY.contains(&self.0) { Self(self.0 | (order << ORDER)) } else { self }
     }
@@ -127,7 +128,8 @@ impl Kinship {
         matches!(self.0 & 0xff, CHILD | STILLBORN | SOMEBODY)
     }
 
-    /// For a son or daughter, returns the code of that sex and of the opposite sex.
+    /// For a son or daughter, returns the code of that sex and of the opposite sex (`"1"` male, `"2"` female). `None` for other
+    /// relations.
     pub fn sexes(self) -> Option<[&'static str; 2]> {
         match self.0 & (SEX | 0xff) {
             SON => Some(["1", "2"]),
@@ -154,13 +156,15 @@ impl Kinship {
         are_children && self.0 >> ORDER == other.0 >> ORDER && (one == another || one.max(another) == CHILD)
     }
 
-    /// Returns whether an ID number of this sex must belong to the described spouse and not to the named person.
+    /// Returns whether the relation is wife or husband and the ID number's `sex` code fits that spouse, so that the number is
+    /// the spouse's and not the named person's.
     pub fn has_own_number(self, sex: Option<&str>) -> bool {
         matches!((self.0 & 0xff, sex), (WIFE, Some("2")) | (HUSBAND, Some("1")))
     }
 }
 
-/// Parses characters that consist only of a kinship term, with an optional ordinal.
+/// Parses characters that consist only of a kinship term, with an optional birth order, such as 次子. Returns `None` for any
+/// other text.
 pub(super) fn parse_term(chars: &[char]) -> Option<Kinship> {
     let start = chars.iter().position(|c| !matches!(c, '之' | '的' | '其' | '他' | '她' | '·' | ' ')).unwrap_or(chars.len());
     let chars = &chars[start..];
@@ -180,7 +184,8 @@ pub(super) fn parse_term(chars: &[char]) -> Option<Kinship> {
     })
 }
 
-/// Returns the ordinal of a hospital nickname for a twin. 长宝 and 三宝 are names, and 二胎 covers both twins of a second birth.
+/// Returns the birth order in a hospital's nickname for a twin, such as 大宝, or `None`. 长宝 and 三宝 are names, and 二胎 covers both
+/// twins of a second birth.
 fn twin(chars: &[char]) -> Option<u16> {
     match chars {
         ['大', '宝' | '毛' | '双'] => Some(1),
@@ -190,7 +195,7 @@ fn twin(chars: &[char]) -> Option<u16> {
     }
 }
 
-/// Splits the ordinal suffix from a term, as in 之子2, 之婴A or 之女甲. The ordinal is 0 if there is none.
+/// Splits a kinship term such as 之子2, 之婴A or 之女甲 into (term, birth order). The birth order is 0 if there is none.
 pub(super) fn numbered(chars: &[char]) -> (&[char], u16) {
     let Some((last, word)) = chars.split_last().filter(|(_, word)| !word.is_empty()) else { return (chars, 0) };
     let order = match last {
@@ -215,7 +220,7 @@ fn relation(chars: &[char]) -> Option<u16> {
     known.or_else(|| is_in(ANY).then_some(SOMEBODY))
 }
 
-/// Returns a relation code for an unlisted term by hashing it. Two different terms rarely collide.
+/// Derives a relation from a kinship term that is not in the built-in list, by hashing it. Two different terms rarely collide.
 pub(super) fn unlisted_relation(word: &[char]) -> Kinship {
     Kinship(0x80 | hash(word) as u16 & 0x7f)
 }

@@ -22,8 +22,8 @@ impl Name {
         })
     }
 
-    /// Splits this name after a prefix that sounds like `short`. For example, it returns 潘昇霞 and 婴 when `short` is 潘sheng霞,
-    /// 潘升霞 or PAN SHENGXIA.
+    /// Splits this name into (prefix that sounds like `short`, rest), or returns `None` without such a prefix. For example, it
+    /// returns 潘昇霞 and 婴 when `short` is 潘sheng霞, 潘升霞 or PAN SHENGXIA.
     ///
     /// A placeholder for a lost character matches only within a complete name, because 王? may be all of 王建夫.
     pub fn split_after_prefix(&self, short: &Self) -> Option<(&[char], &[char])> {
@@ -40,7 +40,8 @@ impl Name {
         (0..length).all(fits).then_some((name, rest))
     }
 
-    /// Returns whether `letters` is exactly a reading of the characters at the given positions.
+    /// Returns whether `letters` is exactly a pinyin spelling of this name's characters at `positions`, using any reading of
+    /// each character.
     fn is_spelt(&self, letters: &str, mut positions: impl Iterator<Item = usize> + Clone) -> bool {
         let Some(at) = positions.next() else { return letters.is_empty() };
         let (Some(c), Some(sound)) = (self.chars.get(at), self.sounds.get(at)) else { return false };

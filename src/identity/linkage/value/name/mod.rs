@@ -106,7 +106,8 @@ impl Name {
         Self { chars, sounds, term, sorted, former: 0, ends, kin: Kinship::OWN, marks: Box::default(), sex: None, latin: false }
     }
 
-    /// Sets the relation of the record's subject to the named person.
+    /// Sets how the person whom the record is about is related to the named person. A relative's name gets different hashes,
+    /// unless the relation still depends on the sex in the ID number.
     fn with_relation(mut self, kin: Kinship) -> Self {
         self.kin = kin;
         if !kin.is_own() && kin.resolve_by_sex(None) == kin {
@@ -115,13 +116,14 @@ impl Name {
         self
     }
 
-    /// Mixes the relation into the hashes, so that a relative gets different blocking keys from the named person.
+    /// Mixes the family relation into the name's hashes, so that 王丽之子 gets different blocking keys from 王丽.
     fn distinguish(&mut self) {
         self.term = join(self.term, hash(&self.kin));
         self.sorted = if self.sorted == 0 { 0 } else { join(self.sorted, hash(&self.kin)) };
     }
 
-    /// Resolves a bracketed sex using the ID number, and marks the number as borrowed if it is not the subject's.
+    /// Uses the sex in the ID number to decide whether a name such as 李国强(女) means the named person or a relative, and marks
+    /// the number as borrowed if it is not the subject's.
     ///
     /// A relative is usually registered with the named person's number. The exceptions are a birth certificate number, and a
     /// number whose sex fits the described wife or husband.
@@ -133,7 +135,8 @@ impl Name {
         }
     }
 
-    /// Resolves a bracketed sex for a record without an ID number.
+    /// For a record without an ID number, takes a bracketed sex as in 王丽(女) to describe the named person, not a son or
+    /// daughter.
     pub fn resolve_relation_without_number(&mut self) {
         self.set_relation(self.kin.resolve_by_sex(None));
     }
@@ -149,8 +152,8 @@ impl Name {
         self.latin
     }
 
-    /// Returns an order-independent hash of the letters of a non-pinyin name. Its syllables are unreliable, because they
-    /// change when spaces are dropped.
+    /// Returns an order-independent hash of the letters of a Latin name that is not pinyin, or `None` for other names. Such a
+    /// name's syllables are unreliable, because they change when spaces are dropped.
     pub fn letters(&self) -> Option<u64> {
         (self.latin && !self.sounds.iter().copied().all(is_pinyin)).then(|| {
             let mut letters = self.chars.clone();
@@ -159,7 +162,7 @@ impl Name {
         })
     }
 
-    /// Whether a character could not be read.
+    /// Returns whether the name has a character that is masked or was lost in encoding.
     pub fn is_partial(&self) -> bool {
         self.sounds.contains(&UNREAD)
     }
@@ -185,7 +188,8 @@ impl Name {
         })
     }
 
-    /// Reads the name as a kinship description. Returns the syllables of the named person and the relation that may be meant.
+    /// Reads the name as a description of a relative, such as 王丽之子 or possibly 王丽婴. Returns the syllable IDs of the named
+    /// person and the relation, or `None` if it cannot be one.
     pub fn as_described(&self) -> Option<(&[u16], Kinship)> {
         match (self.chars.as_slice(), self.sounds.as_slice()) {
             _ if !self.kin.is_own() => Some((&self.sounds, self.kin)),
@@ -216,7 +220,7 @@ impl Name {
         }
     }
 
-    /// Returns the number of characters before the first dot, or 0 if there is no dot.
+    /// Returns the number of characters before the name's first middle dot (as in 阿依努尔·艾山), or 0 if there is no dot.
     pub fn length_before_dot(&self) -> usize {
         if self.has_parts() { self.ends.trailing_zeros() as usize + 1 } else { 0 }
     }
@@ -226,9 +230,10 @@ impl Name {
         self.ends != 0
     }
 
-    /// Returns this name without the unreadable character at the position of `other`'s dot. GBK lacks most forms of the dot.
+    /// Returns this name without its unreadable character, if `other` has a middle dot (·) at that position. Otherwise returns
+    /// `None`. GBK lacks most forms of the dot.
     ///
-    /// Directly after a surname it is a mask instead: 张*强 is not 张·强.
+    /// Directly after a surname the character is a mask instead: 张*强 is not 张·强.
     pub fn without_lost_dot(&self, other: &Self) -> Option<Self> {
         let at = self.sounds.iter().position(|sound| *sound == UNREAD).filter(|at| *at > 1)?;
         (self.chars.len() == other.chars.len() + 1 && other.ends_after(at) && !self.has_parts()).then(|| {
@@ -239,7 +244,7 @@ impl Name {
         })
     }
 
-    /// Returns whether a dot follows the first `count` characters.
+    /// Returns whether a middle dot (·) follows the first `count` characters of the name.
     pub fn ends_after(&self, count: usize) -> bool {
         count > 0 && self.ends & (1 << (count - 1)) != 0
     }

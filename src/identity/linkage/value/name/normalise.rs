@@ -17,7 +17,8 @@ pub(super) const TONES: [char; 5] = ['1', '2', '3', '4', '5'];
 /// Characters that form a Japanese surname when followed by 口.
 const BEFORE_KOU: &str = "山川野谷井出原坂滝樋関浜堀溝沢森矢";
 
-/// Returns whether every syllable has a tone digit, as in `wang2 fang1`. The digit in `WANG FANG2` numbers namesakes instead.
+/// Returns whether a name is pinyin with a tone digit after every syllable, as in `wang2 fang1`. The digit in `WANG FANG2`
+/// numbers namesakes instead.
 pub(super) fn is_toned(text: &str) -> bool {
     text.is_ascii()
         && text.matches(TONES).count() > 1
@@ -61,7 +62,8 @@ fn is_name(chars: &[char]) -> bool {
     !is_relation(&text) && nameless(&text).is_none() && without_title(chars).len() == chars.len()
 }
 
-/// Returns the syllable if two or more letters spell exactly one. A single letter is an ordinal mark.
+/// Returns the syllable ID if two or more Latin letters spell exactly one pinyin syllable, otherwise `None`. A single letter
+/// numbers twins or namesakes instead.
 fn syllable(letters: &[char]) -> Option<u16> {
     if letters.len() < 2 || !letters.iter().all(|c| c.is_ascii_alphabetic() || *c == ' ') {
         return None;
@@ -76,8 +78,8 @@ fn may_be_read(c: char, sound: u16) -> bool {
     characters::sound(c, true) == sound || characters::sound(c, false) == sound || characters::has_other_sound(c, sound)
 }
 
-/// Returns the characters of a normalised name, their syllables, and the bit mask of its dots. A character typed in pinyin
-/// becomes a placeholder with a known syllable.
+/// Splits a normalised name into (characters, their syllable IDs, bit mask of the positions followed by a middle dot). A
+/// character typed in pinyin becomes a placeholder with a known syllable.
 pub(super) fn characters_and_sounds(folded: &[char]) -> (SmallVec<char, 4>, SmallVec<u16, 8>, u32) {
     let (mut chars, mut sounds, mut ends) = (SmallVec::new(), SmallVec::new(), 0);
     let mut at = 0;
@@ -127,7 +129,8 @@ pub(super) fn characters_and_sounds(folded: &[char]) -> (SmallVec<char, 4>, Smal
     (chars, sounds, ends & inner)
 }
 
-/// Returns whether the Latin letters after a Chinese name repeat the whole name, as in 张伟 ZHANG WEI or 金民俊 KIM MINJUN.
+/// Returns whether `rest`, the Latin letters after a Chinese name with the syllable IDs `sounds`, only repeats that name, as in
+/// 张伟 ZHANG WEI or 金民俊 KIM MINJUN.
 fn repeats_name(sounds: &[u16], rest: &[char]) -> bool {
     if !rest.iter().all(|c| c.is_ascii_alphabetic() || matches!(c, ' ' | '·')) {
         return false;
@@ -138,7 +141,8 @@ fn repeats_name(sounds: &[u16], rest: &[char]) -> bool {
     is_foreign || (spelt.len() > 1 && sounds.first() == spelt.first())
 }
 
-/// Rewrites `王丽华 女` and `王丽华/女` as `王丽华(女)`. Returns `None` if all characters are spaced, as in `王 亚 男`.
+/// Puts a sex that follows a name in brackets, rewriting `王丽华 女` and `王丽华/女` as `王丽华(女)`. Returns `None` if there is none, or
+/// if all characters are spaced, as in `王 亚 男`.
 pub(super) fn with_sex_in_brackets(text: &str) -> Option<String> {
     let spaced = text.strip_suffix(['男', '女'])?;
     let name = spaced.trim_end_matches(|c: char| c.is_whitespace() || "/／,，、".contains(c));

@@ -42,17 +42,18 @@ impl Number {
             .any(|word| OTHERS.split_ascii_whitespace().any(|other| word.contains(other)) || is_relative(word))
     }
 
-    /// Converts a number labelled as someone else's into negative-only evidence, if the stated birth date equals the
-    /// number's.
+    /// For an ID number labelled as someone else's, returns a copy that can only count against a match. Returns `None` unless
+    /// the number is valid and encodes the `stated` birth date.
     ///
-    /// The record is then the mother's own, or software copied the date. The number supports no match, but counts against a
-    /// namesake with another number of that date.
+    /// The record is then the mother's own, or software copied the date. The number still counts against a namesake with
+    /// another number of that date.
     pub fn disowned(&self, stated: Option<PartialDate>) -> Option<Self> {
         let born = stated?.date()?;
         (self.birth == Some(born) && self.class.is_evidence()).then(|| Self { form: BORROWED, class: Class::Odd, ..self.clone() })
     }
 
-    /// Returns whether the number was [disowned](Self::disowned). No other borrowed number keeps its birth date.
+    /// Returns whether the ID number was labelled as someone else's but kept as [evidence against a match](Self::disowned). No
+    /// other borrowed number keeps its birth date.
     pub fn is_disowned(&self) -> bool {
         self.is_borrowed() && self.birth.is_some()
     }

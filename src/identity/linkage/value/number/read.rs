@@ -27,8 +27,8 @@ impl Number {
         }
     }
 
-    /// Extracts the only valid ID number from a string with labels and remarks. A disability card number is the ID number
-    /// followed by type and degree.
+    /// Extracts the valid resident ID number from a string with labels and remarks. Returns `None` if there is none, or several
+    /// different ones. A disability card number is the ID number followed by type and degree.
     fn extract_from_text(text: &str) -> Option<Self> {
         let text: String = text.chars().map(plain).collect();
         let runs = text.split(|c| !matches!(c, '0'..='9' | 'X')).filter_map(|run| match run.as_bytes().get(18..)? {
@@ -39,8 +39,8 @@ impl Number {
         good.next().filter(|first| good.all(|other| other == *first))
     }
 
-    /// Parses scientific notation such as 2.20171197003150E+17, which still has county and birth date. The last digit shown
-    /// may be rounded.
+    /// Parses a resident ID number that a spreadsheet turned into scientific notation, such as 2.20171197003150E+17. Only the
+    /// county and birth date are kept, because the last digit shown may be rounded.
     fn from_scientific(text: &str) -> Option<Self> {
         let digits = ["E+17", "e+17", "E17"].iter().find_map(|power| text.strip_suffix(power))?.replacen('.', "", 1);
         let known = digits.get(..14).filter(|_| digits.len() > 14 && digits.bytes().all(|c| c.is_ascii_digit()))?;
@@ -105,8 +105,8 @@ impl Number {
         }
     }
 
-    /// Parses a number truncated by a narrow column. It has county and birth date, but too little of the sequence to
-    /// distinguish twins.
+    /// Parses the first 14 to 16 digits of a resident ID number that a narrow column truncated. It has county and birth date,
+    /// but too little of the sequence to distinguish twins.
     pub(super) fn from_truncated(digits: &[u8]) -> Option<Self> {
         if !(14..=16).contains(&digits.len()) || !digits.iter().all(u8::is_ascii_digit) {
             return None;
@@ -177,8 +177,9 @@ impl Number {
     }
 }
 
-/// Returns whether the last four digits are a placeholder such as 1234 or 8888. Taken literally, they would look like a twin
-/// of the true number. With the date 1900-01-01 nothing is known at all.
+/// Returns whether an ID number's last four digits are a placeholder such as 1234 or 8888, which would otherwise look like a
+/// twin's number. `after_county` is the number without its county code. False with the date 1900-01-01, where nothing is known
+/// at all.
 fn is_made_up(after_county: &[u8]) -> bool {
     let (born, ending) = after_county.split_at(8);
     (ending == b"1234" || ending.iter().all(|digit| *digit == ending[0])) && born != b"19000101"
