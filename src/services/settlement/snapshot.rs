@@ -59,7 +59,8 @@ pub(super) struct PersonRecords {
 }
 
 impl Snapshot {
-    /// Builds the response, with the caps that remain after the usage in `used`.
+    /// Builds the eligibility response for `day`. Each remaining annual cap is the policy's cap minus the amount that `used`
+    /// has for that medical service.
     pub(super) fn to_response(&self, day: Date, policy: &Policy, used: &BTreeMap<String, Decimal>) -> EligibilityResponse {
         let home = Some(self.home.as_str()).filter(|home| !home.is_empty());
         EligibilityResponse {

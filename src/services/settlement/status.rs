@@ -23,10 +23,11 @@ pub(super) struct EligibilityFact {
     pub deleted_on: Option<String>,
 }
 
-/// Returns the records that apply on `day`.
+/// Returns the person's records that may count towards eligibility on `day`.
 ///
-/// A deleted case applies only from the date since which it is known. The tekun system dates most cases from 2006, so a row
-/// that existed for a month by mistake would otherwise grant aid for all those years.
+/// A deleted case counts only from its `known_from` or application date until its deletion. The tekun (extreme poverty support)
+/// system dates most cases from 2006, so a row that existed for a month by mistake would otherwise grant aid for all those
+/// years.
 pub(super) fn applicable_facts(facts: &[EligibilityFact], day: Date) -> impl Iterator<Item = &EligibilityFact> {
     let date = clock::iso_date(day);
     facts.iter().filter(move |fact| {
@@ -36,13 +37,15 @@ pub(super) fn applicable_facts(facts: &[EligibilityFact], day: Date) -> impl Ite
     })
 }
 
-/// Returns whether deleting this case means that its support ended. The tekun system has no other way to report that. Other
-/// deleted cases are treated as if they never existed.
+/// Returns whether deleting this assistance case means that its support ended. That holds for an active tekun (extreme poverty
+/// support) case, whose source system has no other way to report the end. Other deleted cases are treated as if they never
+/// existed.
 pub(super) fn ends_by_deletion(case: &Value) -> bool {
     case["category"] == "TK" && matches!(case["status"].as_str(), Some("IN_BENEFIT" | "ADJUSTED"))
 }
 
-/// Returns the highest-priority category on `day` with its division, or the reason why there is none.
+/// Returns the person's highest-priority assistance category on `day` with the division code of the entitling record, or else,
+/// as the second value, the reason for ineligibility.
 ///
 /// Within a category the newest record wins, because after a move the old county often ends its case months later.
 pub(super) fn determine_category(facts: &[EligibilityFact], day: Date) -> (Option<(&'static str, &str)>, Option<&'static str>) {
@@ -67,14 +70,15 @@ pub(super) fn determine_category(facts: &[EligibilityFact], day: Date) -> (Optio
     }
 }
 
-/// Returns the application date, or an entitlement's first month, as digits. Returns `None` if it is unknown.
+/// Returns an assistance case's application date as `YYYYMMDD`, or a welfare entitlement's first month as `YYYYMM`. Returns
+/// `None` if the start is unknown.
 fn began(body: &Value) -> Option<String> {
     let since = body["apply_date"].as_str().filter(|_| !is_undated(body)).or_else(|| body["from_month"].as_str())?;
     Some(since.replace('-', ""))
 }
 
-/// Returns whether a case's only two steps have the same time. The real application date is then unknown, and benefits may
-/// have started earlier.
+/// Returns whether an assistance case's history has exactly two steps with the same timestamp. The real application date is
+/// then unknown, and benefits may have started earlier.
 fn is_undated(case: &Value) -> bool {
     matches!(case["history"].as_array().map(Vec::as_slice), Some([first, second]) if first["at"] == second["at"])
 }

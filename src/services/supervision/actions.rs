@@ -57,7 +57,8 @@ impl AlertAction {
     }
 }
 
-/// Loads one alert with its cause digest and action count.
+/// Loads an alert for an officer to act on, with its action count and a digest of the records in its evidence, which detects
+/// later changes.
 ///
 /// # Errors
 /// The alert does not exist, or the database failed.
@@ -96,7 +97,8 @@ pub struct ActionRequest<'a> {
     pub note: &'a str,
 }
 
-/// Applies an action to an alert and logs it in the ledger.
+/// Applies an officer's action, such as claim or close, to the alert `task`. Adds it to the alert's history and the audit
+/// ledger in the same transaction.
 ///
 /// # Errors
 /// The alert's state does not allow the action, its assignee or causes differ from `task`, or the database failed.
@@ -111,8 +113,8 @@ pub fn conflict_error() -> Fault {
         .hint("reload the alert to see its current state")
 }
 
-/// Suppresses an alert by ID. Returns false if it was already suppressed, in which case its reason is unchanged. Without
-/// `keys`, the action is recorded in neither the history nor the ledger.
+/// Suppresses the open alert `id`, with `note` as the reason. Returns false if it was already suppressed, in which case its
+/// reason is unchanged. Without `keys`, the action is written to neither the alert's history nor the audit ledger.
 ///
 /// # Errors
 /// No open alert has this ID, someone else changed it first, or the database failed.
@@ -134,8 +136,9 @@ async fn suppress_without_audit(store: &Store, id: &str, note: &str) -> Result<b
     facts::suppress_alert(store, id, &redact_numbers(note)).await
 }
 
-/// Returns whether the alert still has the causes that the officer saw, since ending it covers exactly those. Also discards
-/// running rule batches, which could add causes on the assumption that it is open.
+/// Returns whether the alert's evidence still lists the records that the officer saw, since closing or suppressing it covers
+/// exactly those records. Also invalidates rule evaluations in progress, which could add evidence on the assumption that the
+/// alert is open.
 async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
     // This blocks new results until commit, and must come before any lock on an alert.
     persons::increment_rules_revision(tx).await?;

@@ -11,20 +11,21 @@ pub(super) struct BatchResult {
     pub reopened: Vec<String>,
     pub alerts: Vec<Alert>,
     pub gone: Vec<String>,
-    /// Objects with an open `NUMBER_NOT_USED` alert.
+    /// The IDs of records with an open `NUMBER_NOT_USED` alert.
     pub unmatched: Rows,
     pub evaluated: Vec<EvaluatedFact>,
     /// True if every fact could be decrypted.
     pub all_decrypted: bool,
-    /// True if the batch was expensive: it read a crowd, and fewer than a tenth of its facts had changed.
+    /// True if the batch read a person with more than `LARGE_UNIT_FACTS` records, and fewer than a tenth of the batch's records
+    /// had changed.
     pub is_expensive: bool,
 }
 
 impl BatchResult {
-    /// Saves the result, and returns whether any fact was marked as evaluated.
+    /// Saves the alerts of one rule evaluation, and returns whether any record was marked as evaluated.
     ///
-    /// Saves nothing if another result was saved since this batch began. That result may be based on newer facts, and this
-    /// result would undo it without leaving anything due.
+    /// Saves nothing and returns false if another result was saved since this evaluation began. That result may be based on
+    /// newer records, and this result would undo it without queuing them for re-evaluation.
     pub async fn save(self, store: &Store) -> Result<bool, Error> {
         let mut tx = store.begin().await?;
         if !persons::increment_rules_revision_from(&mut tx, self.revision).await? {

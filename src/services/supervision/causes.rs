@@ -19,7 +19,8 @@ pub(super) const MAX_CAUSES: usize = 50;
 /// The fields that identify a cause.
 const PARTS: [&str; 3] = ["dataset", "system", "subject"];
 
-/// Adds the causes in `more` that `evidence` does not have yet.
+/// Appends to an alert's `evidence` the causes (references to source records) in `more` that it lacks, up to `MAX_CAUSES` in
+/// total.
 pub(super) fn join(evidence: &mut Value, more: &Value) {
     for cause in each(more) {
         if !contains_cause(evidence, cause)
@@ -31,7 +32,8 @@ pub(super) fn join(evidence: &mut Value, more: &Value) {
     }
 }
 
-/// Merges the evidence of found alerts with the stored alerts. Returns the IDs of closed alerts that have a new cause.
+/// Merges stored evidence into the alerts in `found` whose rule sets `reopens`. Returns the IDs of closed alerts that must
+/// reopen because their evidence has a new source record.
 pub(super) async fn merge_with_stored(
     store: &Store,
     rules: &[Rule],
@@ -64,20 +66,22 @@ fn reopening(rules: &[Rule], found: &BTreeMap<String, Alert>) -> Rows {
     found.values().filter(|alert| accumulates_causes(rules, alert)).map(|alert| &alert.id).collect()
 }
 
-/// Returns whether the alert's rule sets `reopens`.
+/// Returns whether the alert's rule sets `reopens`, which means that evidence accumulates across evaluations and a new record
+/// in it reopens a closed alert.
 pub(super) fn accumulates_causes(rules: &[Rule], alert: &Alert) -> bool {
     rules.iter().any(|rule| rule.definition.reopens && rule.definition.id == alert.rule)
 }
 
-/// Returns a digest of the set of causes in JSON evidence.
+/// Returns a hash of the source records that an alert's JSON `evidence` lists, ignoring their order and versions.
 pub(super) fn digest(evidence: &str) -> String {
     let evidence = serde_json::from_str::<Value>(evidence).unwrap_or_default();
     let causes: BTreeSet<String> = each(&evidence).map(|cause| json!(PARTS.map(|part| &cause[part])).to_string()).collect();
     unlike_numbers(&sha256(&framed(&[], causes)))
 }
 
-/// Returns whether a cause's record is too new for the rules to have shown it before the alert was closed. This is needed
-/// because alerts of format 1 may not list all their causes.
+/// Returns whether the source record named by `cause` awaits its first evaluation or changed after `closed_at`, so that the
+/// officer who closed the alert cannot have seen it. Alerts of format 1 need this check because they may not list all their
+/// causes.
 fn is_new_since(batch: &FactBatch, cause: &Value, closed_at: i64) -> bool {
     let mut since = batch.facts.iter().filter(|fact| fact.is_new || fact.at > closed_at);
     since.any(|fact| is_of(cause, fact))
@@ -91,7 +95,8 @@ fn is_of(cause: &Value, fact: &LoadedFact) -> bool {
     cause["subject"] == fact.subject && cause["system"] == fact.system && cause["dataset"] == fact.dataset
 }
 
-/// Returns whether the evidence contains a cause. Causes are compared by source record, ignoring its version.
+/// Returns whether an alert's `evidence` lists the source record that `cause` names. Compares dataset, system and subject, and
+/// ignores the record's version.
 fn contains_cause(evidence: &Value, cause: &Value) -> bool {
     each(evidence).any(|named| PARTS.into_iter().all(|part| named[part] == cause[part]))
 }

@@ -12,7 +12,7 @@ use super::{
 /// A fact paired with the JSON value that conditions see.
 pub(super) type FactView<'a> = (&'a LoadedFact, Value);
 
-/// Returns the current versions of a person's facts.
+/// Returns the current version of each of a person's records, paired with the JSON that rule conditions see.
 pub(super) fn current_facts<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec<FactView<'a>> {
     let facts = unit.facts.iter().map(|&(index, relation)| (&batch.facts[index], relation));
     let mut facts: Vec<FactView<'a>> =
@@ -22,7 +22,8 @@ pub(super) fn current_facts<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec
     facts
 }
 
-/// Returns the earlier, ended cases that were stored under the same keys as the person's facts.
+/// Returns the ended assistance cases that a person's records held before their source keys were reused, each paired with the
+/// JSON that rule conditions see.
 pub(super) fn earlier_cases<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec<FactView<'a>> {
     let facts = unit.facts.iter().map(|&(index, relation)| (&batch.facts[index], relation));
     facts
@@ -30,7 +31,8 @@ pub(super) fn earlier_cases<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec
         .collect()
 }
 
-/// Builds the JSON for a fact's current or earlier `body`, with the fields that the hub adds.
+/// Builds the JSON that rule conditions see for a record's current or earlier `body`. Adds the record's ID, source system,
+/// division, deletion flag and relation to the person.
 fn fact_view(fact: &LoadedFact, body: &Value, relation: FactRelation, unit: &PersonFacts) -> Value {
     let mut body = body.clone();
     let covered = relation.member && !body["household"].as_str().is_some_and(|household| unit.uncovered.contains(household));
@@ -46,7 +48,8 @@ fn fact_view(fact: &LoadedFact, body: &Value, relation: FactRelation, unit: &Per
     body
 }
 
-/// Adds its reversals to each settlement. A condition that searched for them would need quadratic time.
+/// Adds a `reversals` field to each medical settlement, listing the records that reverse it. A rule condition that searched for
+/// them would need quadratic time.
 fn add_reversals(facts: &mut [FactView<'_>]) {
     let mut reversals: BTreeMap<(&str, &str), Vec<&Value>> = BTreeMap::new();
     for fact in facts.iter().map(|pair| pair.0).filter(|fact| !fact.deleted) {
@@ -61,7 +64,8 @@ fn add_reversals(facts: &mut [FactView<'_>]) {
     }
 }
 
-/// Adds to each payment the allowances that used its account in that month but use another account now.
+/// Adds a `former_holders` field to each assistance payment, listing the allowances that use another bank account now but had
+/// not yet left the payment's account in the payment's month.
 fn add_former_holders(facts: &mut [FactView<'_>]) {
     let mut former: BTreeMap<&str, Vec<(&String, Value)>> = BTreeMap::new();
     for (fact, view) in &*facts {

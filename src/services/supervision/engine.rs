@@ -33,7 +33,7 @@ use versions::repository::facts::{self, EvaluatedFact};
 
 /// Number of changed facts per batch.
 const BATCH_SIZE: i64 = 256;
-/// Pause when nothing is due, and before retrying a failed batch.
+/// Pause when no record awaits evaluation, and before retrying a failed batch.
 const PAUSE: Duration = Duration::from_secs(1);
 /// A bus backlog above this many records counts as a bulk load. During a load, the engine pauses after each batch for `THROTTLE_FACTOR`
 /// times the batch's duration.
@@ -42,7 +42,7 @@ const THROTTLE_FACTOR: u32 = 9;
 const MAX_THROTTLE_PAUSE: Duration = Duration::from_secs(30);
 /// A person with more facts than this is treated as a crowd, such as an account that pays a whole county.
 const LARGE_UNIT_FACTS: usize = 2_000;
-/// Pause after a batch whose facts all remain due.
+/// Pause after a batch in which no record could be marked as evaluated.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
 /// Evaluates supervision rules against stored facts and raises alerts.
@@ -61,7 +61,8 @@ impl RuleEngine {
         Self { store, keys, rules: rules.into(), batch: Mutex::default(), steps: MAX_STEPS }
     }
 
-    /// Evaluates changed facts until cancelled.
+    /// Runs the supervision rules on changed records, batch by batch, until `cancel` fires. A failed batch is logged and
+    /// retried.
     pub fn run(self: Arc<Self>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             while !cancel.is_cancelled() {
@@ -75,9 +76,9 @@ impl RuleEngine {
         })
     }
 
-    /// Processes one batch and returns how long to pause afterwards.
+    /// Runs the supervision rules on one batch of changed records, and returns how long to pause afterwards.
     ///
-    /// The engine throttles itself in two situations:
+    /// The engine throttles itself in two situations, where a crowd is a person with more than `LARGE_UNIT_FACTS` records:
     /// - During a bulk load. It would take a quarter of the machine from the routers, and would reread a person's facts for
     ///   each record still to come.
     /// - After reading a crowd for only a few new facts, unless other facts are waiting. The crowd would otherwise be reread
@@ -95,7 +96,7 @@ impl RuleEngine {
         Ok(facts::oldest_due(&self.store).await?.is_some_and(|due| due <= time))
     }
 
-    /// Processes all facts that are currently due.
+    /// Runs the supervision rules and saves their alerts until no record awaits evaluation.
     ///
     /// # Errors
     /// The database failed.
@@ -104,7 +105,8 @@ impl RuleEngine {
         Ok(())
     }
 
-    /// Processes one batch of changed facts. Returns `None` if none is due, and otherwise whether the batch was expensive.
+    /// Runs the supervision rules on one batch of changed records and saves the alerts. Returns `None` if no record awaits
+    /// evaluation, and otherwise whether the batch was expensive: it read a very large set of records for few changes.
     async fn step(&self) -> Result<Option<bool>, Error> {
         let _guard = self.batch.lock().await;
         self.follow_merges().await?;
@@ -117,8 +119,8 @@ impl RuleEngine {
         if all_decrypted { Ok(Some(is_expensive)) } else { Err(sealed::decryption_error()) }
     }
 
-    /// Evaluates the rules on the facts that have been due longest, without saving the result. Returns `None` if nothing is
-    /// due.
+    /// Runs the supervision rules on the records that have waited longest for evaluation, without saving the result. Returns
+    /// `None` if no record is waiting.
     pub(super) async fn evaluate_due(&self) -> Result<Option<BatchResult>, Error> {
         let revision = persons::rules_revision(&self.store).await?;
         let first = facts::longest_due(&self.store, BATCH_SIZE).await?;
@@ -165,7 +167,7 @@ impl RuleEngine {
         }))
     }
 
-    /// Marks the facts of merged persons as due, because they must now be evaluated together.
+    /// Queues the records of newly merged persons for re-evaluation, because the supervision rules must now see them together.
     async fn follow_merges(&self) -> Result<(), Error> {
         let merged = persons::unsupervised_merges(&self.store, BATCH_SIZE).await?;
         if merged.is_empty() {
@@ -177,7 +179,8 @@ impl RuleEngine {
         tx.commit().await
     }
 
-    /// Marks the facts of split persons as due, because an alert on their combined facts may hold for neither.
+    /// Queues the records of both persons of each new split for re-evaluation, because an alert on their combined records may
+    /// hold for neither person.
     async fn follow_splits(&self) -> Result<(), Error> {
         let split = changes::unsupervised_splits(&self.store, BATCH_SIZE).await?;
         if split.is_empty() {
@@ -189,10 +192,10 @@ impl RuleEngine {
         tx.commit().await
     }
 
-    /// Returns the open alerts on a batch's facts that no rule finds any more for any person. Alerts that this batch reopens
-    /// count as open.
+    /// Returns the IDs of open alerts on the records in `batch` or `objects` that no rule finds any more for any person. Alerts
+    /// in `reopened` count as open.
     ///
-    /// Also returns the records with an open `NUMBER_NOT_USED` alert, which belongs to no rule.
+    /// The second value lists the records with an open `NUMBER_NOT_USED` alert, which belongs to no rule.
     async fn resolved_alerts(
         &self,
         batch: &FactBatch,
@@ -232,7 +235,7 @@ impl RuleEngine {
         Ok((candidates.into_iter().map(|stored| stored.id.clone()).collect(), unmatched))
     }
 
-    /// Evaluates the rules against all stored facts without raising alerts.
+    /// Runs the supervision rules on all stored records, and returns the alerts and rule errors without saving anything.
     ///
     /// # Errors
     /// The database failed.
@@ -262,8 +265,8 @@ impl RuleEngine {
         Ok(all)
     }
 
-    /// Re-evaluates all facts, as a new or changed rule requires. It works page by page, so new records wait for at most one
-    /// page.
+    /// Re-runs the supervision rules on all stored records and saves the alerts, as a new or changed rule requires. It works
+    /// page by page, so new records wait for at most one page.
     ///
     /// # Errors
     /// The database failed. A fact that cannot be decrypted is reported at the end.

@@ -41,7 +41,8 @@ pub struct Findings {
     pub condition_runs: usize,
 }
 
-/// Evaluates the rules against one person's facts, with a budget of `steps` for each rule.
+/// Runs `rules` on one person's records (`unit`), and adds the alerts and errors to `found`. Each rule has a budget of `steps`
+/// VRL steps.
 pub(super) fn evaluate_unit(
     rules: &[&Rule],
     batch: &FactBatch,
@@ -87,8 +88,8 @@ struct UnitEvaluator<'a> {
 }
 
 impl UnitEvaluator<'_> {
-    /// Runs the rule's condition on each record in `open`. Matching records get an alert and are removed from `open`. Returns
-    /// the records skipped for lack of budget.
+    /// Runs the rule's condition on each record in `open`, the records that have not matched yet. Matching records get an alert
+    /// and are removed from `open`. Returns the records skipped because the rule's VRL step budget ran out.
     fn evaluate_records<'f>(
         &mut self,
         rule: &Rule,
@@ -133,7 +134,8 @@ impl UnitEvaluator<'_> {
         self.found.skipped.extend(skipped.iter().map(|fact| id_of(object, &fact.object_id)));
     }
 
-    /// Runs the condition on one record, and returns the evidence if it matches.
+    /// Runs the rule's condition on one record, and returns the alert's evidence if it matches. Returns `None` if it does not
+    /// match or fails, and keeps the rule's first error in `self.found`.
     fn run_condition(&mut self, rule: &Rule, view: &mut ConditionFacts<'_>, fact: &Value) -> Option<Value> {
         self.found.condition_runs += 1;
         match view.input_for(rule, &self.unit.person, fact).and_then(|input| rule.evaluate(self.runtime, input)) {
@@ -145,8 +147,8 @@ impl UnitEvaluator<'_> {
         }
     }
 
-    /// Builds the evidence from the facts that the condition returned. If it only returned `true`, uses the facts of the
-    /// rule's `evidence` datasets.
+    /// Builds an alert's evidence, a JSON list of references to the records in `hit` that the rule's condition returned. If
+    /// `hit` is empty, uses the person's records in the rule's `evidence` datasets.
     fn evidence_of(&self, rule: &Rule, hit: &[Value]) -> Value {
         let named: BTreeSet<usize> = if hit.is_empty() {
             (0..self.facts.len())
@@ -186,7 +188,8 @@ fn alert_of(rule: &Rule, fact: &LoadedFact, unit: &PersonFacts, evidence: Value)
     }
 }
 
-/// Converts an amount to fen. Invalid and oversized values count as 0, because they could overflow sums in the database.
+/// Converts a decimal string in yuan to fen (0.01 yuan). Invalid values count as 0, as do oversized values, which could
+/// overflow sums in the database.
 fn fen(amount: &Value) -> i64 {
     let amount = amount.as_str().and_then(|text| text.parse::<Decimal>().ok()).unwrap_or_default();
     amount.saturating_mul(Decimal::ONE_HUNDRED).to_i64().filter(|fen| fen.unsigned_abs() <= MAX_FEN).unwrap_or(0)

@@ -32,7 +32,8 @@ pub(super) struct FactBatch {
     pub undecryptable: FxHashSet<String>,
 }
 
-/// Loads all facts of the persons affected by these objects, and of those objects that name no person.
+/// Loads the input for the supervision rules after the records `objects` changed: all records of every affected person, and
+/// those of `objects` that name no person.
 pub(super) async fn gather_around(store: &Store, keys: &Keys, objects: &[String]) -> Result<FactBatch, Error> {
     let (mut linked, mut links) = (LinkedObjects::default(), Links::default());
     links.read(store, objects, true).await?;
@@ -42,24 +43,24 @@ pub(super) async fn gather_around(store: &Store, keys: &Keys, objects: &[String]
     gather_with(store, keys, &persons, &nameless, linked).await
 }
 
-/// Returns the persons that these objects, or objects linked to them, name or used to name.
+/// Returns the keys of the persons that the records in `objects` or `linked` name or used to name.
 async fn affected_persons(store: &Store, objects: &[String], linked: &LinkedObjects) -> Result<Vec<String>, Error> {
     let all: BTreeSet<&String> = objects.iter().chain(linked.values().flatten()).collect();
     repository::persons_named_by(store, all).await
 }
 
-/// Extends `first` with the other changed facts of the same persons, and returns them with their due times.
+/// Extends `first` (record IDs and queue times) with the same persons' other records that await evaluation.
 ///
-/// Each batch reads all of a person's facts, so changes that arrived together should be evaluated together. The limit is the
-/// number of facts that rules see per person. With a lower limit, the person would be evaluated repeatedly.
+/// Each batch reads all of a person's records, so changes that arrived together should be evaluated together. The limit is the
+/// number of records that rules see per person. With a lower limit, the person would be evaluated repeatedly.
 pub(super) async fn due_of_same_persons(store: &Store, first: Vec<(String, i64)>) -> Result<BTreeMap<String, i64>, Error> {
     let limit = i64::try_from(MAX_FACTS_PER_PERSON).unwrap_or(i64::MAX);
     let related = facts::due_of_same_persons(store, first.iter().map(|(object, _)| object).collect(), limit).await?;
     Ok(related.into_iter().chain(first).collect())
 }
 
-/// Returns the changed facts of units with more than `crowd` facts. This also finds bank lines, which name nobody and are
-/// linked only by account.
+/// Returns the IDs and queue times of records that await evaluation, for persons in `batch` with more than `crowd` records.
+/// This also finds bank statement lines, which name nobody and are linked only by account.
 pub(super) async fn due_of_crowds(store: &Store, batch: &FactBatch, crowd: usize) -> Result<Vec<(String, i64)>, Error> {
     let of_crowds = batch.units.iter().filter(|unit| unit.facts.len() > crowd).flat_map(|unit| &unit.facts);
     let objects: Rows = of_crowds.map(|(index, _)| &batch.facts[*index].object_id).take(MAX_FACTS_PER_PERSON).collect();
@@ -69,7 +70,8 @@ pub(super) async fn due_of_crowds(store: &Store, batch: &FactBatch, crowd: usize
     facts::due_among(store, objects).await
 }
 
-/// Loads all facts of these persons and objects.
+/// Loads the input for the supervision rules: the records of `persons`, the records with the IDs in `objects`, and all records
+/// that share a household, case, account or certificate with either.
 pub(super) async fn gather(store: &Store, keys: &Keys, persons: &[String], objects: &[String]) -> Result<FactBatch, Error> {
     gather_with(store, keys, persons, objects, LinkedObjects::default()).await
 }
@@ -104,8 +106,8 @@ async fn gather_with(
     Ok(FactBatch { units, facts, undecryptable })
 }
 
-/// Returns the objects that name each person under any current or former key, including possible duplicates with the same ID
-/// number.
+/// Returns, by person key, the IDs of the records that name the person under any current or former key. Includes the records of
+/// possible duplicate persons with the same resident ID number.
 async fn objects_of_persons(store: &Store, persons: &[String]) -> Result<BTreeMap<String, PersonObjects>, Error> {
     let (pairs, wanted) = (shared::pairs(store, persons).await?, persons.iter().collect::<BTreeSet<_>>());
     let others = pairs.iter().flat_map(|[one, other]| [(one, other), (other, one)]).filter(|(one, _)| wanted.contains(one));
@@ -149,8 +151,8 @@ async fn facts(store: &Store, keys: &Keys, ids: &BTreeSet<&String>, links: &Link
     Ok(facts::facts_to_supervise(store, keys, ids).await?.into_iter().map(load).collect())
 }
 
-/// Adds derived fields for rule conditions: keyed hashes of the account, household and certificates, and the name's
-/// pronunciation.
+/// Adds fields for rule conditions to a record's `body`: the keyed hashes of its account, household and certificates from
+/// `links`, and the pronunciation of the payee's or person's name.
 fn add_derived_fields(body: &mut Value, links: &[&Link]) {
     let of = |kind: &str| links.iter().filter(|(of, _)| of == kind).map(|(_, value)| json!(value)).collect::<Vec<_>>();
     for kind in ["account", "household"] {

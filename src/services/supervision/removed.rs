@@ -32,8 +32,8 @@ pub async fn orphaned_alert_counts(store: &Store, rules: &[Rule]) -> Result<Vec<
     Ok(counts.into_iter().filter(|(rule, _)| !is_known(rule)).collect())
 }
 
-/// Ends a rule's open alerts and returns their number. They become `gone` and not `closed`, so the rule reopens them if it
-/// returns.
+/// Ends the open alerts of a removed supervision rule, audits this under the user `by`, and returns how many alerts ended. They
+/// become `gone` and not `closed`, so the rule reopens them if it returns.
 ///
 /// # Errors
 /// The database failed. Alerts ended before the failure stay ended.

@@ -27,7 +27,8 @@ pub(super) struct PersonPage {
     pub last: String,
 }
 
-/// Returns up to `limit` persons that facts name, starting after the cursor `after`.
+/// Returns a page of up to `limit` keys of persons that supervised records name, starting after the person key `after`. Merged
+/// persons are returned under their current key.
 pub(super) async fn persons_after(store: &Store, after: &str, limit: i64) -> Result<PersonPage, Error> {
     let rows = store.read(PERSONS, &[after.into(), limit.into()]).await?;
     Ok(PersonPage {
@@ -36,7 +37,7 @@ pub(super) async fn persons_after(store: &Store, after: &str, limit: i64) -> Res
     })
 }
 
-/// Returns the current keys of the persons that these objects name or used to name.
+/// Returns the current keys of the persons that the records with the IDs in `objects` name or used to name.
 pub(super) async fn persons_named_by(store: &Store, objects: BTreeSet<&String>) -> Result<Vec<String>, Error> {
     // `CROSS JOIN` forces SQLite to start with the few requested objects instead of all person links.
     let sql = "SELECT DISTINCT COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
@@ -44,16 +45,16 @@ pub(super) async fn persons_named_by(store: &Store, objects: BTreeSet<&String>) 
     Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// An object that names a person.
+/// A record that names a person.
 pub(super) struct NamingObject {
     pub person: String,
-    /// The key under which the object names the person.
+    /// The person key under which the record names the person.
     pub key: String,
     pub object_id: String,
 }
 
-/// Loads the objects that name a person, ordered by object ID. Each element of `keys` is a person and a key to search for on
-/// that person's behalf. Keys that were merged into that key are searched too.
+/// Loads the IDs of the records that name each person, ordered by record ID. Each pair in `keys` is the person to report and a
+/// person key to search for. Keys that were merged into that key are searched too.
 pub(super) async fn objects_naming(store: &Store, keys: &[(&String, &String)]) -> Result<Vec<NamingObject>, Error> {
     let sql = "WITH asked AS (SELECT value ->> 0 AS id, value ->> 1 AS k FROM {rows}), \
                same AS (SELECT id, k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \
@@ -63,7 +64,8 @@ pub(super) async fn objects_naming(store: &Store, keys: &[(&String, &String)]) -
     Ok(rows.iter().map(|row| NamingObject { person: row.text(0), key: row.text(1), object_id: row.text(2) }).collect())
 }
 
-/// Returns the links among `links`, each a kind and a value, that join at most `max_persons` persons.
+/// Returns those `links` (a kind, such as household or account, and a value) whose records name at most `max_persons` persons.
+/// Persons with and without a resident ID number are counted separately.
 pub(super) async fn small_links(store: &Store, links: &BTreeSet<&Link>, max_persons: i64) -> Result<BTreeSet<Link>, Error> {
     let rows = store.read(SMALL_LINKS, &[Arg::rows(links), max_persons.into(), (2 * max_persons + 1).into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())

@@ -153,8 +153,8 @@ impl Rule {
         Ok(rule)
     }
 
-    /// Returns warnings about unknown datasets, fields and codes, and about an ID that the hub uses itself. The rule still
-    /// runs.
+    /// Returns warnings about unknown datasets, fields and code values in this rule, and about a rule ID that a built-in
+    /// finding already uses. The rule still runs.
     pub fn warnings(&self, registry: &SchemaRegistry) -> Vec<Fault> {
         // Built-in rules are known to be valid, so do not compile them just for this.
         let Some(Ok(condition)) = self.condition.get() else { return Vec::new() };
@@ -205,12 +205,14 @@ impl Rule {
         self.condition.get_or_init(compile).as_ref()
     }
 
-    /// Returns whether the condition may read other records of this dataset.
+    /// Returns whether the rule's condition may read the person's records of `dataset` through `.facts`. Returns true if that
+    /// cannot be determined.
     pub fn reads_dataset(&self, dataset: &str) -> bool {
         self.condition().ok().and_then(|condition| condition.reads_of.as_ref()).is_none_or(|datasets| datasets.contains(dataset))
     }
 
-    /// Serializes the fields of a record that the condition reads. Records with the same string get the same result.
+    /// Returns a cache key made of the fields of the record `fact` that the rule's condition reads. Records with the same key
+    /// get the same result.
     pub fn result_cache_key(&self, fact: &Value) -> String {
         match self.condition().ok().and_then(|condition| condition.reads.as_ref()) {
             Some(fields) => {
@@ -220,7 +222,8 @@ impl Rule {
         }
     }
 
-    /// Runs the condition. Returns `None` if it does not match, and otherwise the facts that it gives as evidence.
+    /// Runs the rule's condition on `input`. Returns `None` if it does not match, and otherwise the records that it gives as
+    /// evidence, which are empty if it returned just `true`.
     ///
     /// # Errors
     /// The condition failed on these facts.
@@ -236,7 +239,8 @@ impl Rule {
         })
     }
 
-    /// Returns the code of the division responsible for an alert in `division`.
+    /// Returns the 12-digit code of the division that must handle this rule's alert on a record in `division`: its township,
+    /// county, prefecture or province, as the rule's `owner` sets.
     pub fn owner_of(&self, division: &str) -> String {
         let length = match self.definition.owner {
             Owner::Township => 9,
@@ -248,7 +252,8 @@ impl Rule {
     }
 }
 
-/// Loads all rules in a folder, ordered by number. Uses the built-in rules if the folder does not exist.
+/// Loads all supervision rule files in `folder`, ordered by the length of the rule ID and then by ID, so that R2 precedes R10.
+/// Uses the built-in rules if the folder does not exist.
 ///
 /// # Errors
 /// All errors in all files.

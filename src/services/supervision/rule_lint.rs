@@ -40,14 +40,15 @@ enum PathTarget<'a> {
     Unknown(&'a str, &'a str, Vec<&'static str>),
 }
 
-/// Returns the deduplicated warnings for the condition of a rule on the dataset `of`.
+/// Returns deduplicated warnings about unknown fields and impossible code values in `when`, the VRL condition of a rule on the
+/// dataset `of`.
 pub(super) fn warnings(when: &str, of: &str, registry: &SchemaRegistry) -> Vec<Fault> {
     let found = mentions(when).into_iter().filter_map(|mention| warning(&mention, of, registry));
     found.map(|fault| (fault.message.clone(), fault)).collect::<BTreeMap<_, _>>().into_values().collect()
 }
 
-/// Checks one reference in a condition. If it has several possible paths, as in a loop over two datasets, one valid path is
-/// enough.
+/// Returns a warning if one field reference in a rule condition names an unknown field or is compared with an impossible value.
+/// If the reference has several possible paths, as in a loop over two datasets, one valid path is enough.
 fn warning(mention: &InputUse, of: &str, registry: &SchemaRegistry) -> Option<Fault> {
     let (mut unknown, mut field) = (None, None);
     let (mut names, mut codes): (Vec<&str>, Vec<&str>) = (Vec::new(), Vec::new());

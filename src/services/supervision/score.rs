@@ -39,7 +39,8 @@ impl RuleScore {
     }
 }
 
-/// Scores the rules R1, R2 and so on against `truth/alerts.csv` in the folder `province`.
+/// Measures the precision and recall of the rules R1, R2 and so on, by comparing `alerts` with the planted violations in
+/// `truth/alerts.csv` of the simulation folder `province`.
 ///
 /// `hash` must be the hub's keyed hash, because the hub hashes keys that look like ID numbers, which a few do by chance.
 ///
@@ -66,7 +67,7 @@ pub fn score(alerts: &[Alert], province: &Path, hash: &KeyedHash) -> Result<Vec<
     Ok(rules.into_iter().map(of).collect())
 }
 
-/// Reads four columns of a ground truth CSV file.
+/// Reads the four zero-based `columns` of every row in a ground truth CSV file that the simulator wrote.
 fn read(path: &Path, columns: [usize; 4]) -> Result<Vec<[String; 4]>, Fault> {
     let unreadable = |reason: String| {
         let fault =
@@ -103,7 +104,8 @@ fn measure(rule: &str, planted: &BTreeSet<&str>, found: &BTreeSet<&str>) -> Rule
     }
 }
 
-/// Returns the system and key of a planted case, in the format of [`found_key`].
+/// Returns the source system and record key of a violation that the simulator planted, in the format of [`found_key`]. Only
+/// rule R6 uses the person's `name`.
 fn planted_key(rule: &str, system: &str, key: &str, name: Option<&str>, hash: &KeyedHash) -> String {
     let hidden = |key: String| if has_identity_number(&key) { hash.hex(&key) } else { key.to_lowercase() };
     match rule {
@@ -122,8 +124,8 @@ fn planted_key(rule: &str, system: &str, key: &str, name: Option<&str>, hash: &K
     }
 }
 
-/// Returns the system and key of an alert. A filing (R7) has a hub-generated number, so the case in its evidence identifies
-/// it instead.
+/// Returns the source system and key of the alert's record as one string, for comparison with the ground truth. An R7 filing
+/// has a hub-generated number, so the assistance case in its evidence identifies it instead.
 fn found_key(alert: &Alert) -> String {
     let (system, subject) = (alert.system.as_str(), alert.subject.as_str());
     match alert.rule.as_str() {

@@ -8,7 +8,7 @@ use model::china::residence::{self, HouseholdRecord};
 /// Maximum number of facts evaluated for one person.
 pub(super) const MAX_FACTS_PER_PERSON: usize = 20_000;
 
-/// A decrypted fact, with the metadata that an alert needs.
+/// A supervision fact (the decrypted current values of one record that the rules read), with the metadata that an alert needs.
 #[derive(Debug, Clone)]
 pub(super) struct LoadedFact {
     pub object_id: String,
@@ -40,10 +40,10 @@ pub(super) struct FactRelation {
     pub member: bool,
 }
 
-/// The unit of rule evaluation: one person, or one object that names nobody, with all related facts.
+/// The unit of rule evaluation: one person, or one record that names nobody, with all related records.
 #[derive(Debug, Default)]
 pub(super) struct PersonFacts {
-    /// The person key, or empty for an object that names nobody.
+    /// The person's key in the person index, or empty for a record that names nobody.
     pub person: String,
     /// Each fact's index in the batch, and its relation to the person.
     pub facts: Vec<(usize, FactRelation)>,
@@ -53,20 +53,21 @@ pub(super) struct PersonFacts {
     pub left_over: usize,
 }
 
-/// A link between objects: its kind (such as household or account) and its value.
+/// A value that records share: its kind (such as household or account) and the value itself.
 pub(super) type Link = (String, String);
 
-/// The objects that share each loaded link. Empty for a link that joins too many persons.
+/// The IDs of the records that share each loaded link. Empty for a link that joins too many persons.
 pub(super) type LinkedObjects = FxHashMap<Link, Vec<String>>;
 
-/// The objects that name a person, and the person keys that they use.
+/// The IDs of the records that name a person, and the person keys that they use.
 #[derive(Debug, Default)]
 pub(super) struct PersonObjects {
     pub keys: FxHashSet<String>,
     pub objects: Vec<String>,
 }
 
-/// Assembles one person's facts: first the facts that name the person, then the linked facts.
+/// Selects from `facts` the records that the supervision rules see for one person, up to `MAX_FACTS_PER_PERSON`. Records that
+/// name the person come first, then those that share a household, case, account or certificate with them.
 pub(super) fn unit(
     person: String,
     own: &PersonObjects,

@@ -4,11 +4,11 @@ use db::{Error, Store};
 use versions::alert_deadline::due_date;
 use versions::repository::facts;
 
-/// Alerts per statement.
+/// Number of alerts updated per SQL statement.
 const BATCH: i64 = 1_000;
 
-/// Gives a due date to the alerts of format 1 that lack it. Idempotent. It needs the calendar of workdays, so it cannot be a SQL
-/// migration.
+/// Sets a handling deadline on alerts that were stored in format 1 without one. Idempotent. It needs the calendar of workdays,
+/// so it cannot be a SQL migration.
 ///
 /// # Errors
 /// The database failed.

@@ -26,8 +26,8 @@ pub(super) struct ConditionFacts<'a> {
 }
 
 impl<'a> ConditionFacts<'a> {
-    /// Returns the condition's input for one record. Datasets are added lazily when a condition first reads them, because
-    /// most rules have nothing to check for most persons.
+    /// Returns the VRL input for running `rule` on the record `fact`, including the person's other records. Datasets are added
+    /// lazily when a condition first reads them, because most rules have nothing to check for most persons.
     pub fn input_for(&mut self, rule: &Rule, person: &str, fact: &Value) -> Result<&ConditionInput, Fault> {
         if !self.input.has(&["person"]) {
             self.input.put(&["person"], &json!(person))?;
@@ -42,8 +42,8 @@ impl<'a> ConditionFacts<'a> {
         Ok(&self.input)
     }
 
-    /// Returns a view restricted to some facts. Returns `None` if those are all that the rule reads, so that this already
-    /// populated view can be reused.
+    /// Returns a copy of this view with only the records at `indexes`. Returns `None` if those are all the records that the
+    /// rule reads, so that this already populated view can be reused.
     fn only(&self, rule: &Rule, indexes: &BTreeSet<&FactIndex<'a>>) -> Option<Self> {
         let seen = self.by_dataset.iter().filter(|(dataset, _)| rule.reads_dataset(dataset));
         if indexes.len() == seen.map(|(_, facts)| facts.len()).sum::<usize>() {
@@ -56,8 +56,9 @@ impl<'a> ConditionFacts<'a> {
         Some(view)
     }
 
-    /// Returns views with growing samples of one dataset, all smaller than the full set. Among thousands of mutually
-    /// exclusive records, most match against the first few, and only the rest need larger samples.
+    /// Returns copies of this view with growing samples of `dataset`, or no copies if it has at most `SAMPLING_THRESHOLD`
+    /// records. Among thousands of mutually exclusive records, most match against the first few, and only the rest need larger
+    /// samples.
     pub fn samples(&self, dataset: &'a str) -> Vec<Self> {
         let Some(mut records) = self.by_dataset.get(dataset).filter(|records| records.len() > SAMPLING_THRESHOLD).cloned() else {
             return Vec::new();
@@ -99,7 +100,8 @@ pub(super) struct SharingIndex<'a> {
 type FactIndex<'a> = (&'a str, usize);
 
 impl<'a> SharingIndex<'a> {
-    /// Indexes the datasets that a rule reads. Returns `None` unless the rule sets `sharing`.
+    /// Indexes the person's records that `rule` reads by account, household or certificate, whichever its `sharing` names.
+    /// Returns `None` if the rule does not set `sharing`.
     pub fn among(all: &ConditionFacts<'a>, rule: &Rule) -> Option<Self> {
         let mut sharers = Self { by: rule.definition.sharing?, facts: FxHashMap::default(), always: Vec::new(), last: None };
         for (dataset, of_dataset) in all.by_dataset.iter().filter(|(dataset, _)| rule.reads_dataset(dataset)) {
@@ -115,8 +117,9 @@ impl<'a> SharingIndex<'a> {
         Some(sharers)
     }
 
-    /// Returns a view of the facts that share a value with a record, in their original order. Consecutive records with the
-    /// same values reuse one view, because thousands of payments may go to one account.
+    /// Returns a view of the records in `all` that share an account, household or certificate with `fact`, plus the rule's
+    /// `whole` datasets, in their original order. Consecutive calls with the same values reuse one view, because thousands of
+    /// payments may go to one account.
     pub fn view_for<'s>(&'s mut self, all: &'s mut ConditionFacts<'a>, rule: &Rule, fact: &Value) -> &'s mut ConditionFacts<'a> {
         let shared: Vec<String> = self.by.of(fact).map(str::to_owned).collect();
         self.last.take_if(|(before, _)| *before != shared);

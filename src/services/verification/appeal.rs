@@ -43,7 +43,8 @@ fn appeal_error(text: &str) -> Fault {
     Fault::new(NO_APPEAL, text).hint("`civilhub verify status` and `verify appeals` show the state of the request")
 }
 
-/// Records an appeal against one provider's answers and returns its ID. No query is sent yet.
+/// Stores an officer's appeal against one provider's answers in a verification report, and returns the appeal's ID. The
+/// provider is not queried again until another officer approves.
 ///
 /// # Errors
 /// [`NO_APPEAL`], or the database failed.
@@ -68,7 +69,8 @@ pub async fn file_appeal(
     }
 }
 
-/// Approves or rejects an appeal, and returns the number of new queries.
+/// Approves or rejects the appeal `id` as the officer `by`. Approval creates new queries to the appealed provider. Returns
+/// their number, which is 0 for a rejection.
 ///
 /// # Errors
 /// [`FOUR_EYES`], [`NO_APPEAL`], the authorisation is no longer valid, or the database failed.
@@ -151,7 +153,8 @@ async fn try_decide(verifications: &VerificationStore, id: &str, by: &str, appro
     Ok(Ok(queries))
 }
 
-/// Creates a new query to this provider for each household member, and reopens the request.
+/// Creates a new query to the appealed provider for each household member, reopens the verification request, and returns the
+/// number of queries. The inner error says why that is not allowed, such as an expired authorisation.
 async fn reopen(verifications: &VerificationStore, tx: &mut Tx, appeal: &OpenAppeal) -> Result<Result<usize, Fault>, Error> {
     if appeal.request_state != Some(RequestState::Reported) {
         return Ok(Err(appeal_error("the request is still in progress, or its details have been erased")));
@@ -189,7 +192,8 @@ async fn reopen(verifications: &VerificationStore, tx: &mut Tx, appeal: &OpenApp
 /// Maximum number of appeals in one listing.
 pub const MAX_LISTED: i64 = 500;
 
-/// Lists the appeals of one request or of all requests, undecided appeals first.
+/// Lists up to `MAX_LISTED` appeals of the verification request `request_no`, or of all requests if it is `None`. Undecided
+/// appeals come first.
 ///
 /// # Errors
 /// The database failed.

@@ -64,7 +64,8 @@ pub struct StoredAuthorisation {
     pub revoked: bool,
 }
 
-/// Validates the format of an authorisation. Its scope and validity are checked when it is used.
+/// Validates the format of a household's authorisation (its signed consent to asset verification). Its scope and validity
+/// period are checked when it is used.
 pub fn check(authorisation: &Authorisation) -> Result<(), Fault> {
     let invalid = |pointer: &str, expected: &str| {
         Err(Fault::new(UNREADABLE, "the authorisation is invalid").at_pointer(pointer).expected(expected))
@@ -105,7 +106,7 @@ pub fn check(authorisation: &Authorisation) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Like [`submit`], for an authorisation that the hub generated for a sandbox or a benchmark.
+/// Like [`submit`], but logs `hub` as the submitter. For authorisations that the hub generated for a sandbox or a benchmark.
 pub async fn submit_synthetic(
     verifications: &VerificationStore,
     authorisation: &Authorisation,
@@ -113,8 +114,8 @@ pub async fn submit_synthetic(
     submit(verifications, authorisation, "hub").await
 }
 
-/// Stores an authorisation, and logs its scope and the submitter `by` in the ledger. Resubmitting it is idempotent, but
-/// different content under the same number is rejected.
+/// Stores a household's consent to asset verification, and logs its scope and the submitter `by` in the audit ledger.
+/// Resubmitting it is idempotent. The inner error rejects an invalid authorisation, or different content under the same number.
 pub async fn submit(
     verifications: &VerificationStore,
     authorisation: &Authorisation,
@@ -161,7 +162,7 @@ fn ledger_entry(authorisation: &Authorisation, by: &str) -> Entry {
     entry(Kind::Authorised, no, body)
 }
 
-/// Loads an authorisation by number.
+/// Loads and decrypts the household authorisation with the number `no`, even if it is revoked. Returns `None` if there is none.
 pub async fn get(verifications: &VerificationStore, no: &str) -> Result<Option<StoredAuthorisation>, Error> {
     requests::authorisation(&verifications.store, no).await?.map(|record| decrypt(verifications, record)).transpose()
 }
@@ -188,10 +189,11 @@ fn decrypt(verifications: &VerificationStore, record: AuthorisationRecord) -> Re
     Ok(StoredAuthorisation { authorisation, revoked: record.is_revoked })
 }
 
-/// Revokes an authorisation and logs `by` in the ledger. Returns whether an unrevoked authorisation existed.
+/// Revokes the household authorisation `no` and logs the user `by` in the audit ledger. Returns false if it is unknown or
+/// already revoked.
 ///
-/// Its queries are cancelled in the same transaction, because an answer or acknowledgement could otherwise arrive before the
-/// next pass.
+/// Its unsent asset queries are cancelled in the same transaction, because an answer or acknowledgement could otherwise arrive
+/// before the worker's next pass.
 pub async fn revoke(verifications: &VerificationStore, no: &str, by: &str, reason: &str) -> Result<bool, Error> {
     // Retry, because a provider's lane may be updating the same queries.
     for _ in 1..MAX_ATTEMPTS {
@@ -215,8 +217,8 @@ async fn try_revoke(verifications: &VerificationStore, no: &str, by: &str, reaso
     Ok(was_active)
 }
 
-/// Cancels a request's unsent queries and writes one ledger entry, even under concurrent calls. Returns how many were
-/// cancelled.
+/// Cancels a verification request's unsent queries with the error `code`, and writes one audit ledger entry, even under
+/// concurrent calls. Returns how many were cancelled.
 /// - An acknowledged query was sent under a valid authorisation, so only its reminder is cancelled.
 /// - A query that is still in a mailbox is withheld there and no longer awaited. It is marked `acked`, because the provider
 ///   may have fetched it and may answer.

@@ -23,7 +23,8 @@ use model::{
 };
 use settings::keys::Keys;
 
-/// A due query, with its event filtered by the provider's agreement. `event` is `None` if no agreement allows it.
+/// An asset query that is ready to send, with its event filtered by the provider's data-sharing agreement. `event` is `None` if
+/// no agreement allows it.
 pub struct Query {
     pub number: String,
     /// Number of earlier send attempts.
@@ -47,7 +48,7 @@ impl DueQueries {
         if self.undecryptable.is_empty() { Ok(self.queries) } else { Err(sealed::decryption_error()) }
     }
 
-    /// Returns the queries that could be decrypted, and postpones the others.
+    /// Returns the asset queries that could be decrypted, and postpones the rest until `DECRYPT_RETRY_MS` after `now`.
     pub async fn defer_undecryptable(self, verifications: &VerificationStore, now: i64) -> Result<Vec<Query>, Error> {
         if !self.undecryptable.is_empty() {
             queries::postpone(&verifications.store, &self.undecryptable, now + DECRYPT_RETRY_MS).await?;
@@ -57,13 +58,15 @@ impl DueQueries {
     }
 }
 
-/// Returns whether an operator has paused this provider's partner. No query may be sent to a paused partner.
+/// Returns whether an operator has paused the partner that acts as the verification provider with this code. No query may be
+/// sent to a paused partner.
 pub async fn is_paused(verifications: &VerificationStore, provider: &str) -> Result<bool, Error> {
     let partner = verifications.providers.find(provider).map_or(provider, |source| source.partner.as_str());
     control::is_paused(&verifications.store, control::PauseTarget::Partner, partner).await
 }
 
-/// Loads the selected queries of a provider whose authorisation is still valid, and cancels the others.
+/// Loads the provider's asset queries that match `selection`, and builds the event to send for each. Queries whose household
+/// authorisation is no longer valid are cancelled instead, and those that cannot be decrypted are listed separately.
 pub(crate) async fn ready(
     verifications: &VerificationStore,
     agreements: &Agreements,
@@ -110,8 +113,8 @@ struct AuthorisationCache {
 }
 
 impl AuthorisationCache {
-    /// Returns the persons of a request. If the request is no longer authorised, cancels its queries and returns
-    /// `None`.
+    /// Returns the decrypted household members of a verification request. If the request is no longer authorised, cancels its
+    /// unsent queries and returns `None`.
     async fn subjects(
         &mut self,
         verifications: &VerificationStore,
@@ -137,7 +140,8 @@ impl AuthorisationCache {
     }
 }
 
-/// Checks a request against its authorisation.
+/// Checks that the household authorisation `stored` still allows this verification request about `subjects` today, and
+/// otherwise returns the reason.
 fn verdict(stored: Option<&StoredAuthorisation>, request: &RequestScope, subjects: &[Subject]) -> Result<(), Refusal> {
     let kinds: Value = serde_json::from_str(&request.kinds).unwrap_or_default();
     let kinds: Vec<String> = serde_json::from_value(kinds["kinds"].clone()).unwrap_or_default();
@@ -147,7 +151,8 @@ fn verdict(stored: Option<&StoredAuthorisation>, request: &RequestScope, subject
     )
 }
 
-/// Cancels the queries whose authorisation was revoked or expired before they were sent. Returns how many were cancelled.
+/// Cancels the asset queries whose household authorisation was revoked or expired before they were sent. Returns how many were
+/// cancelled.
 pub async fn cancel(verifications: &VerificationStore) -> Result<usize, Error> {
     let mut cancelled = 0;
     for request in requests::no_longer_authorised(&verifications.store).await? {
@@ -165,7 +170,8 @@ pub async fn cancel(verifications: &VerificationStore) -> Result<usize, Error> {
     Ok(cancelled)
 }
 
-/// Runs [`authorisation::cancel_request_in`] in its own transaction.
+/// Cancels a verification request's unsent queries with the error `code`, and returns how many. Runs
+/// [`authorisation::cancel_request_in`] in its own transaction.
 async fn cancel_request(
     verifications: &VerificationStore,
     request_no: &str,
@@ -191,8 +197,8 @@ struct QueryEventInput<'a> {
     keys: Option<&'a Keys>,
 }
 
-/// Builds the query event, filtered by the provider's agreement. Its attributes reveal nothing about the household or the
-/// benefit.
+/// Builds the event that asks a provider about the assets of `subject`, filtered by the provider's data-sharing agreement.
+/// Returns `None` if no agreement allows it. Its attributes reveal nothing about the household or the benefit.
 fn build_query_event(agreements: &Agreements, input: &QueryEventInput<'_>, subject: &Subject) -> Option<Event> {
     let record = json!({ "query_no": input.number, "provider": input.provider, "subject": subject, "as_of": input.as_of });
     let plain = ContentHash::of(&record);

@@ -98,16 +98,16 @@ impl Subject {
         Self { name: name.to_owned(), id_type: resident(), id_number: id_number.to_owned() }
     }
 
-    /// Returns whether the name and document identify this person. Ignores spelling variants: a final `x` or `X`, 15 or 18
-    /// digits, and the kind of middle dot.
+    /// Returns whether the given name, document type and ID number identify this person. Ignores spelling variants: a final `x`
+    /// or `X`, 15 or 18 digits, and the kind of middle dot.
     fn is(&self, name: &str, id_type: &str, id_number: &str) -> bool {
         text::comparison_form(&self.name) == text::comparison_form(name)
             && self.id_type == id_type
             && canonical_id_number(&self.id_number) == canonical_id_number(id_number)
     }
 
-    /// Returns whether two members share an ID number in a way that would miscount them: one person listed twice, or two
-    /// persons under a placeholder number.
+    /// Returns whether this household member and `other` share an ID number in a way that would miscount them: one person
+    /// listed twice, or two persons under a placeholder number.
     fn clashes(&self, other: &Self) -> bool {
         let [own, others] = [self, other].map(|one| canonical_id_number(text::without_apostrophe(&one.id_number)));
         if own != others {
@@ -130,8 +130,8 @@ impl Subject {
         number(&self.id_number)
     }
 
-    /// Normalizes the ID number as `asset-query` requires. With 15 digits, a lower-case `x` or spaces, a provider may find
-    /// nobody.
+    /// Returns a copy with the ID number normalized as the `asset-query` schema requires. With 15 digits, a lower-case `x` or
+    /// spaces, a provider may find nobody.
     fn normalized_for_query(&self) -> Self {
         let id_number =
             if self.id_type == resident() { canonical_id_number(&self.id_number) } else { text::visible_text(&self.id_number) };
@@ -160,7 +160,8 @@ fn resident() -> String {
 /// Describes a valid `id_type`, for error messages.
 const EXPECTED_ID_TYPE: &str = "a code of `id_type`, such as 01";
 
-/// Returns whether `id_type` is a known code. Names are not accepted, because the value is sent to providers unchanged.
+/// Returns whether `id_type` is a known code for a type of identity document. Names are not accepted, because the value is sent
+/// to providers unchanged.
 fn is_valid_id_type(id_type: &str) -> bool {
     codes::has("id_type", id_type).unwrap_or(true)
 }
@@ -206,8 +207,9 @@ pub enum Reply {
 /// The transport to a bank or department that answers queries.
 #[async_trait]
 pub trait Provider: Send + Sync {
-    /// Sends one query. The event's record has only five fields, and a transport that calls the provider sends just the
-    /// record. Sending the same query number twice must be idempotent.
+    /// Sends one asset query about one person to the provider, and returns its immediate reply. The event's record has only
+    /// five fields, and a transport that calls the provider sends just the record. Sending the same query number twice must be
+    /// idempotent.
     async fn ask(&self, query: &Event) -> Reply;
 
     /// Notifies the provider that its answer was rejected. The reply may be a corrected answer. The default does nothing,
@@ -216,7 +218,8 @@ pub trait Provider: Send + Sync {
         Reply::Acknowledged
     }
 
-    /// Returns the folder of a file-based provider. Such a provider is never sent single queries.
+    /// Returns the folder for exchanging query and answer files, or `None` if the provider is not file-based. A file-based
+    /// provider is never sent single queries.
     fn folder(&self) -> Option<&dyn files::DropBox> {
         None
     }

@@ -30,7 +30,8 @@ pub struct OutstandingQuery {
     pub json: Value,
 }
 
-/// Returns one page of a provider's unanswered queries, earliest deadline first, starting after the cursor `after`.
+/// Returns up to `limit` of a provider's unanswered asset queries, earliest deadline first. `after` has the deadline (Unix
+/// milliseconds) and number of the last query on the previous page.
 pub async fn list(
     verifications: &VerificationStore,
     provider: &str,
@@ -75,8 +76,8 @@ pub enum ResendOutcome {
     Paused,
 }
 
-/// Resends a query at the provider's request. `id` is a query number or a delivery ID. The authorisation is checked as for
-/// any query.
+/// Schedules an unanswered asset query to be sent again at the provider's request or, for a mailbox, returns the event for the
+/// caller to store. `id` is a query number or a delivery ID. The household's authorisation is checked as for any query.
 pub async fn resend(
     verifications: &VerificationStore,
     agreements: &Agreements,
@@ -112,8 +113,8 @@ pub async fn resend(
     Ok(if transport == QueryTransport::Mailbox { ResendOutcome::Event(Box::new(event)) } else { ResendOutcome::Sent })
 }
 
-/// Schedules a request's open queries to be resent with the same numbers, on an officer's command. Returns the number of open
-/// queries, or 0 if the authorisation is no longer valid.
+/// Schedules the open queries of the verification request with the number `request` to be resent with the same query numbers,
+/// on an officer's command. Returns the number of open queries, or 0 if the authorisation is no longer valid.
 ///
 /// # Errors
 /// The database failed.

@@ -51,7 +51,8 @@ impl ProviderRegistry {
         self.iter().find(|source| source.partner == slug)
     }
 
-    /// Returns the providers that answer any of these kinds, restricted to `providers` unless that is empty.
+    /// Returns the verification providers that answer any of the data `kinds`, restricted to the codes in `providers` unless
+    /// that is empty.
     pub fn providers_for(&self, kinds: &[String], providers: &[String]) -> Vec<&ProviderConfig> {
         let named = |source: &&ProviderConfig| providers.is_empty() || providers.iter().any(|code| code == source.code());
         let answers =

@@ -41,7 +41,8 @@ pub enum RequestOutcome {
     Refused { request_no: String, fault: Fault },
 }
 
-/// Validates a request and creates its queries. `by` is the submitter: a partner or `operator`.
+/// Validates a request to verify a household's assets, stores it, and creates one query per member and provider. Resubmitting
+/// it is idempotent. `by` is the submitter: a partner or `operator`.
 pub async fn begin(verifications: &VerificationStore, request: &Request, by: &str) -> Result<RequestOutcome, Fault> {
     if let Err(fault) = request.check(&verifications.providers) {
         // The request may have been accepted under earlier rules. An error would make its sender believe that no queries are
@@ -184,7 +185,8 @@ async fn fan_out(
     Ok(new.len())
 }
 
-/// Returns the deadline for an answer, in Unix milliseconds.
+/// Returns the deadline, in Unix milliseconds, for a provider's answer to a query created `now`. `within` allows either a fixed
+/// duration or a number of working days after `today`.
 pub fn due(within: AnswerDeadline, today: Date, now: i64) -> i64 {
     match within {
         AnswerDeadline::Time(time) => now.saturating_add(i64::try_from(time.as_millis()).unwrap_or(i64::MAX)),
@@ -192,7 +194,8 @@ pub fn due(within: AnswerDeadline, today: Date, now: i64) -> i64 {
     }
 }
 
-/// Returns the close of business `count` working days after today, in Unix milliseconds.
+/// Returns 17:00 China time on the day that is `count` working days after `today`, in Unix milliseconds. Falls back to `now` if
+/// that time cannot be computed.
 pub fn after_workdays(count: u32, today: Date, now: i64) -> i64 {
     let last = clock::iso_date(add_workdays(today, count));
     let text = format!("{last}T{CLOSE_OF_BUSINESS}");

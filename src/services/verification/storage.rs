@@ -25,7 +25,8 @@ pub struct VerificationStore {
 }
 
 impl VerificationStore {
-    /// Appends ledger entries in the same transaction as the change that they record.
+    /// Appends `rows` to the asset verification chain of the audit ledger, inside `tx`, so that they commit with the change
+    /// that they describe.
     pub async fn append_to_ledger(&self, tx: &mut Tx, rows: Vec<Entry>) -> Result<(), Error> {
         chain::append_shared(&self.keys.ledger, tx, CHAIN, &rows).await
     }
@@ -50,7 +51,8 @@ impl VerificationStore {
     }
 }
 
-/// Builds a ledger entry for the request or query with this number.
+/// Builds an audit ledger entry, dated today, about the verification request, query, authorisation or bank file that `number`
+/// identifies.
 pub fn entry(kind: Kind, number: &str, body: Value) -> Entry {
     Entry {
         kind,

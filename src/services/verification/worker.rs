@@ -47,8 +47,8 @@ pub struct PassSummary {
     pub reports: usize,
 }
 
-/// Runs one pass at time `now`: reads all providers' folders concurrently, then queries all providers concurrently, then
-/// expires queries and issues reports.
+/// Runs one cycle of the asset verification worker at `now` (Unix milliseconds). It reads all providers' answer files, cancels
+/// unauthorised queries, sends waiting queries to all providers concurrently, expires overdue queries and issues reports.
 pub async fn pass(
     verifications: &VerificationStore,
     agreements: &Agreements,
@@ -76,8 +76,8 @@ pub async fn pass(
     Ok(summary)
 }
 
-/// Does the work that is not specific to a provider: cancels queries, expires queries and issues reports. Call it
-/// periodically when the provider lanes run independently.
+/// Cancels asset queries that are no longer authorised, expires overdue queries and issues finished reports, for all providers.
+/// Call it periodically when each provider's sending runs in its own task.
 pub async fn housekeeping(verifications: &VerificationStore, agreements: &Agreements, now: i64) -> Result<PassSummary, Error> {
     Ok(PassSummary {
         cancelled: due::cancel(verifications).await?,
@@ -87,8 +87,8 @@ pub async fn housekeeping(verifications: &VerificationStore, agreements: &Agreem
     })
 }
 
-/// Runs one pass for one provider: collects its answer files and sends its due queries. A paused partner is sent nothing, but
-/// its answers are still accepted.
+/// Processes the answer files of the provider `code` and sends its waiting asset queries. Does nothing if `provider` is `None`,
+/// which means that the hub has no connection to it. A paused partner is sent nothing, but its answers are still accepted.
 pub async fn lane(
     verifications: &VerificationStore,
     agreements: &Agreements,
@@ -108,7 +108,8 @@ pub async fn lane(
     })
 }
 
-/// Processes the files in a provider's folder, if it has a folder.
+/// Processes the acknowledgement, answer and error files in a file-based provider's folder. Returns zero counts for other
+/// providers.
 async fn collect_files(
     verifications: &VerificationStore,
     code: &str,
@@ -121,7 +122,8 @@ async fn collect_files(
     }
 }
 
-/// Sends a provider's due queries, in a file or by calls.
+/// Sends the provider `code` its asset queries whose first attempt or retry time has come, in a request file or by API calls,
+/// and stores any immediate replies. Sends nothing if the partner is paused.
 async fn send_due_queries(
     verifications: &VerificationStore,
     agreements: &Agreements,
@@ -172,8 +174,8 @@ async fn send_due_queries(
     Ok(counts)
 }
 
-/// Marks queries as sent before sending them, so that a crash resends the same query numbers. Returns the numbers that may
-/// still be sent.
+/// Marks asset queries as sent before sending them, so that a crash resends the same query numbers. Returns the query numbers
+/// that may still be sent, which excludes queries acknowledged or ended meanwhile.
 async fn mark_sent(verifications: &VerificationStore, due: &[Query], now: i64) -> Result<BTreeSet<String>, Error> {
     if due.is_empty() {
         return Ok(BTreeSet::new());
@@ -191,7 +193,8 @@ async fn mark_sent(verifications: &VerificationStore, due: &[Query], now: i64) -
     Ok(marked)
 }
 
-/// Stores the results of a batch of provider replies and updates `counts`.
+/// Stores the answers, acknowledgements and refusals that the provider `code` replied with, and schedules a retry where it was
+/// unavailable. Returns `counts` with the accepted and rejected answers added.
 async fn apply_replies(
     verifications: &VerificationStore,
     code: &str,
@@ -249,14 +252,15 @@ async fn apply_replies(
     Ok(counts)
 }
 
-/// Ends overdue queries, so that their reports can be issued without them, and returns how many were ended.
+/// Ends the asset queries whose deadline has passed, so that reports can be issued without their answers. Returns how many
+/// queries ended.
 async fn expire(verifications: &VerificationStore, agreements: &Agreements, now: i64) -> Result<usize, Error> {
     mark_withheld(verifications, agreements, now).await?;
     Ok(usize::try_from(queries::expire(&verifications.store, now).await?).unwrap_or_default())
 }
 
-/// Marks overdue mailbox queries that the provider could no longer see, because its agreement expired or was narrowed. The
-/// provider is not blamed for them.
+/// Sets the error code `NO_AGREEMENT` on overdue queries in a provider's mailbox that the provider could no longer see, because
+/// its data-sharing agreement expired or was narrowed. Reports then do not blame the provider.
 async fn mark_withheld(verifications: &VerificationStore, agreements: &Agreements, now: i64) -> Result<(), Error> {
     let (in_mailbox, today) = (queries::overdue_in_mailbox(&verifications.store, now).await?, clock::today());
     let is_withheld = |query: &&MailboxQuery| {

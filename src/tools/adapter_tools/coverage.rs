@@ -58,7 +58,7 @@ impl Coverage {
     }
 }
 
-/// Computes the coverage of every field of every object of an adapter.
+/// Classifies every source field of an adapter's tables and files as mapped, ignored, used by the source connector or unmapped.
 pub fn measure(spec: &AdapterSpec) -> Coverage {
     let analyzed = analyze_scripts(spec);
     let mut found = Vec::new();
@@ -72,7 +72,8 @@ pub fn measure(spec: &AdapterSpec) -> Coverage {
     Coverage { system: spec.slug.to_string(), fields: found }
 }
 
-/// Determines how one field of one object is used.
+/// Classifies the field `path` of the source object `analyzed` as mapped, ignored, used by the source connector or unmapped.
+/// `all` has all source objects of the adapter, since another may map the field.
 pub fn field_usage(
     spec: &AdapterSpec,
     all: &[AnalyzedObject<'_>],
@@ -90,8 +91,8 @@ pub fn field_usage(
     }
 }
 
-/// Finds the `[ignore]` entry that covers a field. An entry may give the field's path, its last segment or a parent path,
-/// optionally prefixed with `object:`.
+/// Returns the key of the adapter's `[ignore]` entry that covers a field of the source object `object`, skipping entries
+/// without a reason. A key may give the field's path, its last segment or a parent path, optionally prefixed with `object:`.
 pub fn ignore_key<'a>(ignore: &'a BTreeMap<String, String>, object: &str, path: &FieldPath) -> Option<&'a str> {
     let covers = |key: &str| {
         adapter::spec::ignored_field(key, object)
@@ -100,7 +101,7 @@ pub fn ignore_key<'a>(ignore: &'a BTreeMap<String, String>, object: &str, path: 
     ignore.iter().find(|(key, reason)| covers(key) && !reason.trim().is_empty()).map(|(key, _)| key.as_str())
 }
 
-/// Returns whether the field is a child table's column that is mapped by that table's own object.
+/// Returns whether `path` is a column of a joined child table that another source object reads directly and maps.
 fn child_is_mapped(all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
     let [name, any, column] = &path.parts[..] else { return false };
     let children = tables(analyzed.object.options.get("children"));
@@ -113,7 +114,7 @@ fn child_is_mapped(all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObject<'_>, pa
     all.iter().filter(reads_table).any(|other| other.flow.reads(&FieldPath::row(vec![column.clone()])))
 }
 
-/// Returns whether the field is mapped by another object that reads this object's table as a child.
+/// Returns whether the column `path` is mapped by another source object that joins the table of `analyzed` as a child table.
 pub(crate) fn parent_maps_it(all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
     let (Some(table), [column]) = (analyzed.object.options.get("table").and_then(toml::Value::as_str), &path.parts[..]) else {
         return false;

@@ -20,7 +20,8 @@ use model::{
 /// The labels of the sensitivity levels, indexed by level.
 const LEVELS: [&str; 4] = ["0 public", "1 internal", "2 personal", "3 sensitive"];
 
-/// Returns the file name and Markdown of every page.
+/// Generates the adapter documentation as pairs of file name and Markdown: a catalogue in `README.md`, and one field lineage
+/// page per adapter.
 pub fn pages(specs: &[AdapterSpec], registry: &SchemaRegistry, agreements: &Agreements) -> Vec<(String, String)> {
     let mut pages = vec![("README.md".to_owned(), catalogue(specs, registry, agreements))];
     pages.extend(specs.iter().map(|spec| (format!("{}.md", spec.slug), page(spec, registry))));
@@ -100,7 +101,8 @@ fn object(
     }
 }
 
-/// Describes the usage of a source field that ends up in no record.
+/// Returns the text that the lineage page shows for a source field that reaches no output record, such as the reason why it is
+/// ignored.
 fn describe_usage(spec: &AdapterSpec, all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> String {
     match coverage::field_usage(spec, all, analyzed, path) {
         FieldUsage::Mapped if analyzed.flow.reads(path) => "read, but in no record: key, division, time, or a check".to_owned(),
@@ -114,7 +116,8 @@ fn describe_usage(spec: &AdapterSpec, all: &[AnalyzedObject<'_>], analyzed: &Ana
     }
 }
 
-/// Maps each source field to the canonical fields derived from it.
+/// Maps each source field to the canonical fields that the mapping script derives from it, each as a dataset and a JSON
+/// pointer.
 fn targets(analyzed: &AnalyzedObject<'_>) -> BTreeMap<FieldPath, BTreeSet<(String, String)>> {
     let mut targets: BTreeMap<FieldPath, BTreeSet<(String, String)>> = BTreeMap::new();
     for (target, sources) in analyzed.flow.lineage() {

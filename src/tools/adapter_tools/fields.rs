@@ -37,14 +37,15 @@ pub enum FieldOrigin {
     Program,
 }
 
-/// A golden sample of an object with its rows.
+/// A golden sample (test input file) of a source object, with its rows.
 pub struct Sample {
     pub file: PathBuf,
     pub case: String,
     pub rows: Vec<Row>,
 }
 
-/// Returns every field of an object, with where it was first discovered. Fields added by the hub are excluded.
+/// Returns every field of a source object (one table or file pattern of an adapter), with where it was first discovered:
+/// `adapter.toml`, a sample or the mapping script. Fields added by the hub are excluded.
 pub fn of_object(analyzed: &AnalyzedObject<'_>, samples: &[Sample]) -> BTreeMap<FieldPath, FieldOrigin> {
     let mut found: BTreeMap<FieldPath, FieldOrigin> = BTreeMap::new();
     let mut add = |path: FieldPath, origin: FieldOrigin| {
@@ -90,7 +91,7 @@ pub fn of_object(analyzed: &AnalyzedObject<'_>, samples: &[Sample]) -> BTreeMap<
     found
 }
 
-/// Returns the fields declared in `adapter.toml`.
+/// Returns the columns, child table columns and fixed-width fields that `adapter.toml` declares for one source object.
 fn declared(object: &ObjectSpec) -> Vec<(FieldPath, FieldOrigin)> {
     let mut found = Vec::new();
     let row = |name: &str| FieldPath::row(vec![name.to_owned()]);
@@ -121,7 +122,8 @@ fn declared(object: &ObjectSpec) -> Vec<(FieldPath, FieldOrigin)> {
     found
 }
 
-/// Loads the rows of an object's golden samples. Read errors are ignored here because the golden tests report them.
+/// Loads the golden samples (test input files in the adapter's `samples` folder) of one source table or file pattern. Read
+/// errors are ignored here because the golden tests report them.
 pub fn samples(spec: &AdapterSpec, object: &ObjectSpec) -> Vec<Sample> {
     let prefix = format!("{}.", object.name.to_lowercase());
     let mut files: Vec<PathBuf> = fs::read_dir(spec.dir.join("samples"))

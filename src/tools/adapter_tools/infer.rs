@@ -66,14 +66,15 @@ impl Drift {
         Self::new(format!("sheet {number}"), None, Some(UNREAD))
     }
 
-    /// Returns whether the adapter or the file needs fixing. An unread sheet does not count, because it may be a code list,
-    /// which an adapter cannot declare.
+    /// Returns whether this difference means that the adapter or the file needs fixing. An unread sheet does not count, because
+    /// it may be a code list, which an adapter cannot declare.
     pub fn is_fault(&self) -> bool {
         self.found.as_deref() != Some(UNREAD)
     }
 }
 
-/// Compares a file with an object of an adapter.
+/// Lists how the file `input` differs from what the adapter declares for the source `object`: format options, added or missing
+/// columns, changed column types and unread sheets.
 ///
 /// # Errors
 /// Fails if the file cannot be read or its format is not recognized.
@@ -105,8 +106,8 @@ pub fn infer(spec: &AdapterSpec, object: &ObjectSpec, input: &FilePath) -> Resul
     Ok(drifts)
 }
 
-/// Reads the rows in the declared format. If a sheet lacks some of `columns`, it is read using the rest, to find out which
-/// columns it has instead.
+/// Reads the file `input` in the source object's declared format, and returns its valid and invalid rows. If a sheet lacks some
+/// declared `columns`, adds them to `drifts` and reads it using the rest, to find out which columns it has instead.
 fn declared_rows(
     spec: &AdapterSpec,
     object: &ObjectSpec,
@@ -130,7 +131,8 @@ fn declared_rows(
     sample::rows_of(spec, &lenient, input).map_err(|_| faults)
 }
 
-/// Returns the sheets of a workbook that none of the objects matching its file name reads.
+/// Reports the sheets of the workbook `input` that are read by none of the adapter's source objects whose file pattern matches
+/// its name.
 fn unread_sheets(spec: &AdapterSpec, input: &FilePath, bytes: &[u8]) -> Vec<Drift> {
     let name = input.file_name().map(|name| name.to_string_lossy().to_lowercase()).unwrap_or_default();
     let matching = spec.objects.iter().filter(|object| sample::is_file_of(object, &name));
@@ -170,7 +172,8 @@ fn options(object: &ObjectSpec, form: &sniff::FileFormat, bytes: &[u8], drifts: 
     }
 }
 
-/// Finds columns that were added or removed, or whose content type differs from the golden samples.
+/// Adds to `drifts` the columns of `rows` that the adapter does not know, the expected columns that are missing, and the
+/// columns whose content type differs from the golden samples.
 fn compare_columns(spec: &AdapterSpec, analyzed: &AnalyzedObject<'_>, rows: &[Value], drifts: &mut Vec<Drift>) {
     let samples = fields::samples(spec, analyzed.object);
     let known = fields::of_object(analyzed, &samples);
@@ -210,7 +213,8 @@ fn compare_columns(spec: &AdapterSpec, analyzed: &AnalyzedObject<'_>, rows: &[Va
     }
 }
 
-/// Returns the columns that remain after removing object keys that are data, not field names.
+/// Returns the columns of `rows` that remain after removing JSON object keys that are data and not field names, so that their
+/// names are safe to show.
 fn without_data(rows: &[Value]) -> Vec<columns::Column> {
     let mut rows = rows.to_vec();
     data_keys::empty(rows.iter_mut().collect());
@@ -218,7 +222,8 @@ fn without_data(rows: &[Value]) -> Vec<columns::Column> {
     columns::of(&rows)
 }
 
-/// Returns the part of a path that matches a column that is safe to show, and masks the rest.
+/// Returns the longest prefix of `path` that it shares with one of `safe_columns`, with `***` in place of the rest, which may
+/// be personal data.
 fn masked_path(path: &FieldPath, safe_columns: &[columns::Column]) -> FieldPath {
     let shared = |other: &columns::Column| {
         path.parts.iter().zip(&other.path.parts).take_while(|(own, other)| own == other && !data_keys::has_number(own)).count()

@@ -31,7 +31,7 @@ use flow::DataFlow;
 /// The share of a source's fields that are mapped is below the required minimum.
 pub const COVERAGE: Code = Code::new(1020);
 
-/// An adapter object with the analysis of its mapping script.
+/// A source object (one table or file pattern of an adapter) with the analysis of its mapping script.
 pub struct AnalyzedObject<'a> {
     pub object: &'a ObjectSpec,
     /// The source code of the script.
@@ -39,7 +39,8 @@ pub struct AnalyzedObject<'a> {
     pub flow: DataFlow,
 }
 
-/// Analyzes the mapping scripts of an adapter, in object order.
+/// Runs data flow analysis on the mapping script of each source object (table or file pattern) of an adapter, in the order of
+/// `spec.objects`. An unreadable or invalid script gives an empty analysis.
 pub fn analyze_scripts(spec: &AdapterSpec) -> Vec<AnalyzedObject<'_>> {
     let mut analyzed = Vec::with_capacity(spec.objects.len());
     for object in &spec.objects {

@@ -40,7 +40,8 @@ impl SharedKeys {
         }
     }
 
-    /// Returns the collisions by dataset.
+    /// Returns, by dataset, how many records seen so far would overwrite a different record with the same key, and the row
+    /// numbers of the first such pair.
     pub fn found(&self) -> &BTreeMap<String, KeyCollisions> {
         &self.by_dataset
     }

@@ -20,8 +20,8 @@ pub fn assert_same<T: PartialEq + Debug>(one: &T, other: &T) {
     assert_eq!(one, other, "two parses of the same bytes differ");
 }
 
-/// Asserts that a rejection has a bounded, non-empty list of errors, each with a code and a message and without personal
-/// data.
+/// Asserts that `faults`, the errors for a rejected fuzz input, are a non-empty list of at most `MAX_ERRORS`, each with a code
+/// and a message and without personal data.
 pub fn faults(faults: &[Fault]) {
     assert!(!faults.is_empty(), "rejected without an error");
     assert!(faults.len() <= MAX_ERRORS, "{} errors for one input", faults.len());
@@ -45,7 +45,8 @@ fn has_personal_data(text: &str) -> bool {
     NAMES.iter().any(|name| text.contains(name)) || text.split(|c: char| !c.is_ascii_alphanumeric()).any(number)
 }
 
-/// Verifies and reads a file twice, as in production, asserts the invariants and returns the rows.
+/// Verifies and reads the file from `open` twice each, and returns its rows. Panics if the two runs differ, rows are out of
+/// order, or an error is malformed.
 ///
 /// With `exact`, the number of rows must equal the verified count. It is off for fixed-width files, whose header and trailer
 /// records are not counted but may be invalid.
@@ -86,8 +87,8 @@ fn read(format: &dyn Format, open: &dyn Fn() -> Box<dyn Input>) -> Result<Vec<Ro
     Ok(rows)
 }
 
-/// Asserts that a row is well formed and that its archive member and row number increase, because a reader resumes from them.
-/// Returns that position.
+/// Asserts that a row is well formed and that its position (archive member index and row number) is after `last`, because a
+/// reader resumes from that position. Returns the row's position.
 fn assert_row_order(row: &Row, member: u32, last: (u32, u64)) -> (u32, u64) {
     let number = match row {
         Ok(row) => {

@@ -53,7 +53,8 @@ static REGISTRY: LazyLock<SchemaRegistry> =
 
 static READERS: LazyLock<BTreeMap<&'static str, Vec<ReaderConfig>>> = LazyLock::new(readers);
 
-/// Splits an input into its label line and the rest. Without a label, the rest is the whole input.
+/// Splits a fuzz input into its first line, a label that selects a configuration, and the rest. Without a valid label, returns
+/// an empty label and the whole input.
 pub fn split(bytes: &[u8]) -> (&str, &[u8]) {
     let end = bytes.iter().take(LABEL).position(|byte| *byte == b'\n');
     let label = end.and_then(|end| std::str::from_utf8(&bytes[..end]).ok().zip(bytes.get(end + 1..)));
@@ -63,25 +64,29 @@ pub fn split(bytes: &[u8]) -> (&str, &[u8]) {
     }
 }
 
-/// Returns the item named `label`, or else one chosen by a hash of the input's first bytes.
+/// Returns the item of `all` whose `name` is `label`, or else an item chosen by a hash of the first `bytes`. Returns `None`
+/// only if `all` is empty.
 pub fn choose<'a, T>(all: &'a [T], bytes: &[u8], label: &str, name: impl Fn(&T) -> &str) -> Option<&'a T> {
     let sum = || bytes.iter().take(LABEL).fold(0_usize, |sum, byte| sum * 31 % 65_521 + usize::from(*byte));
     all.iter().find(|one| name(one) == label).or_else(|| all.get(sum().checked_rem(all.len())?))
 }
 
-/// Returns the reader configurations of a target, which is `archive` or a format name.
+/// Returns the file reader configurations that the fuzz target `target` tries. `target` is `archive` or a format name, and any
+/// other name gives an empty list.
 pub fn reader_configs(target: &str) -> &'static [ReaderConfig] {
     READERS.get(target).map_or(&[], Vec::as_slice)
 }
 
-/// Returns every object of every adapter, labelled `<adapter>/<object>`.
+/// Returns every source object (table or file pattern) of every adapter in the repository, with its adapter and the label
+/// `<adapter>/<object>`.
 pub fn objects() -> impl Iterator<Item = (String, &'static AdapterSpec, &'static ObjectSpec)> {
     ADAPTERS
         .iter()
         .flat_map(|spec| spec.objects.iter().map(move |object| (format!("{}/{}", spec.slug, object.name), spec, object)))
 }
 
-/// Returns the source options of all objects whose adapter is of the given kind.
+/// Returns the options of every source object (table, endpoint or file pattern) in the repository's adapters whose source is of
+/// this `kind`.
 pub fn of_kind(kind: SourceKind) -> Vec<ObjectOptions> {
     let of_kind = objects().filter(|(_, spec, _)| spec.kind == kind);
     let named = |(label, _, object): (String, &AdapterSpec, &ObjectSpec)| ObjectOptions {

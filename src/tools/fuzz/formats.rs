@@ -75,7 +75,8 @@ pub fn archive(bytes: &[u8]) {
     read("archive", bytes, false);
 }
 
-/// Returns how many valid rows a file target reads from an input. Seeds that are simply rejected give little coverage.
+/// Returns how many valid rows the fuzz target for a file format, named by `target`, reads from `bytes`. Seeds that are simply
+/// rejected give little coverage.
 pub fn good_rows(target: &str, bytes: &[u8]) -> usize {
     read(target, bytes, false).len()
 }

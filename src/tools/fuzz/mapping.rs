@@ -126,7 +126,8 @@ fn assert_no_crash(fault: &Fault) {
     assert!(![PROGRAM_CRASHED, PROGRAM_RUNAWAY].contains(&fault.code), "{fault}");
 }
 
-/// Asserts that a function's error message does not repeat digits of its input.
+/// Asserts that a mapping function's `error` message does not repeat a run of seven or more digits from its `input`, which
+/// could be personal data.
 fn assert_input_not_quoted(error: &str, input: &Value) {
     let texts = [&input["v"], &input["county"]].map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
     for text in texts {
@@ -136,8 +137,8 @@ fn assert_input_not_quoted(error: &str, input: &Value) {
     }
 }
 
-/// Fuzzes the adapters' mapping scripts. The first line names an object, and the rest is a JSON row with its metadata under
-/// `%`.
+/// Fuzzes the adapters' mapping scripts. The first line of `bytes` names a source table or file pattern as
+/// `<adapter>/<object>`, and the rest is a JSON row with its metadata under `%`.
 pub fn programs(bytes: &[u8]) {
     let (label, rest) = split(bytes);
     let Some((_, spec, object)) = choose(&PROGRAMS, bytes, label, |(name, ..)| name) else { return };

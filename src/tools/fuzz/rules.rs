@@ -29,7 +29,8 @@ const RULES: [(&str, Rule); 13] = [
     ("time", |x| Ok(clock::rfc3339(date::cn_time(x)?))),
 ];
 
-/// Fuzzes the rules for ID numbers, codes, divisions, dates, money and text. The second line is a second argument.
+/// Fuzzes the validators for ID numbers, codes, divisions, dates, money and text with the first line of `bytes`. The remaining
+/// text is the second argument of validators that take two.
 pub fn rules(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     let (value, second) = text.split_once('\n').unwrap_or((&text, ""));

@@ -80,7 +80,8 @@ fn object(name: &str, members: &Map<String, Value>, text: &mut String) -> Option
     Some(())
 }
 
-/// Returns `Some` if a name can be written as it is. `xmlns` and `nil` are reserved.
+/// Returns `Some(())` if `name` can be written unchanged as an XML element or attribute name, and otherwise `None`. `xmlns` and
+/// `nil` are reserved.
 fn plain(name: &str) -> Option<()> {
     let begins = name.starts_with(|c: char| c.is_ascii_alphabetic());
     (begins && json::is_structural_name(name) && !matches!(name, "xmlns" | "nil")).then_some(())

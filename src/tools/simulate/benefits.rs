@@ -47,7 +47,8 @@ const DIBAO_RATE: u64 = 2_700;
 /// The default dibao standard in fen per person and month (assumed in the domain brief).
 const STANDARD: u64 = 48_000;
 
-/// Randomly decides, by age, whether a person died recently, and returns the date.
+/// Randomly decides, by age, whether a person died within `DEATH_WINDOW` days before `today`. Returns the date of death, or
+/// `None` if they are alive.
 pub fn death(birth: Date, today: Date, random: &mut Random) -> Option<Date> {
     let rate = match age(birth, today) {
         80.. => 1_000,
@@ -58,7 +59,8 @@ pub fn death(birth: Date, today: Date, random: &mut Random) -> Option<Date> {
     random.chance(rate).then(|| days_before(today, days))
 }
 
-/// Generates the old-age allowance of a person aged 80 or over.
+/// Generates a person's old-age allowance, or returns `None` if they are under 80 `today`. If they `died`, payments end in that
+/// month or sometimes two months later.
 pub fn senior(birth: Date, died: Option<Date>, today: Date, random: &mut Random) -> Option<SeniorBenefit> {
     let age = age(birth, today);
     if age < 80 {
@@ -73,8 +75,8 @@ pub fn senior(birth: Date, died: Option<Date>, today: Date, random: &mut Random)
     Some(SeniorBenefit { fen, until, unreported_death })
 }
 
-/// Generates a dibao case for about a quarter of urban families. `died` is the date of death of the head of household, if
-/// any.
+/// Generates a dibao (minimum living allowance) case for about a quarter of urban families, and returns `None` for all other
+/// families. `died` is the date of death of the head of household, if any.
 pub fn dibao(place: Locality, members: usize, died: Option<Date>, today: Date, random: &mut Random) -> Option<Dibao> {
     if members == 0 || !place.urban || !random.chance(DIBAO_RATE) {
         return None;
@@ -116,8 +118,9 @@ impl Dibao {
     }
 }
 
-/// Returns the bank's result code for a payment, which is the same in every system. `0000` is success, and a name mismatch is
-/// the most common failure.
+/// Returns the simulated bank's result code for paying the person with the serial number `person` in `month`. `purpose` names
+/// the random stream, so all systems that pass the same arguments agree. `0000` is success, and a name mismatch is the most
+/// common failure.
 pub fn return_code(seed: u64, person: u64, purpose: &str, month: Month) -> &'static str {
     let mut random = Random::new(seed, purpose, person);
     let mut random = Random::new(random.bits(), &month.text(), person);

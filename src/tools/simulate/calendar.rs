@@ -46,22 +46,22 @@ pub fn age(birth: Date, day: Date) -> i32 {
     day.year() - birth.year() - i32::from(before_birthday)
 }
 
-/// Formats a second of the day as `hh:mm:ss`.
+/// Formats `second`, the seconds since midnight, as `hh:mm:ss`.
 pub fn clock(second: i64) -> String {
     format!("{:02}:{:02}:{:02}", second / 3600 % 24, second / 60 % 60, second % 60)
 }
 
-/// Formats a date and a second of the day as `yyyy-mm-dd hh:mm:ss`.
+/// Formats `day` and `second`, the seconds since midnight, as `yyyy-mm-dd hh:mm:ss`.
 pub fn moment(day: Date, second: i64) -> String {
     format!("{} {}", model::clock::iso_date(day), clock(second))
 }
 
-/// Converts a date and a second of the day in China time to Unix seconds.
+/// Converts `day` and `second`, the seconds since midnight in China time, to Unix seconds.
 pub fn unix(day: Date, second: i64) -> i64 {
     model::clock::midnight(day) / 1_000 + second
 }
 
-/// Returns a random second of the day between 8:00 and 17:00.
+/// Returns a random time between 8:00 and 17:00, in seconds since midnight.
 pub fn working_hour(random: &mut super::random::Random) -> i64 {
     random.between(8 * 3_600, 17 * 3_600)
 }

@@ -69,7 +69,8 @@ impl Error {
         }
     }
 
-    /// Wraps an error about malformed input, or about a response that ends a push.
+    /// Wraps `fault` as `Error::Refused`, for malformed input to a mock or for a response from the hub that ends a simulated
+    /// webhook push.
     pub fn refused(fault: Fault) -> Self {
         Self::Refused(Box::new(fault))
     }

@@ -53,7 +53,8 @@ pub const MAX_PERSONS: u64 = 20_000_000;
 /// Progress is reported after every this many persons.
 const PROGRESS_STEP: u64 = 1_000;
 
-/// Writes the exports and the ground truth. `progress` is called with the number of persons written so far.
+/// Generates a simulated population, and writes every source system's export files and the ground truth to `options.out`.
+/// Returns a summary with row counts. `progress` is called with the number of persons written so far.
 ///
 /// # Errors
 /// Options are out of range or the output folder is not empty (reported together), or a file or database cannot be written.

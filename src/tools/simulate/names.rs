@@ -98,8 +98,8 @@ pub fn surname(ethnicity: Ethnicity, random: &mut Random) -> &'static str {
     }
 }
 
-/// Generates a full name. `birth_year` selects the naming style. `shared` is a given-name character shared with a twin or
-/// sibling.
+/// Generates a full name for a man or woman of this ethnic group. `birth_year` selects the naming style. `shared` is a
+/// given-name character shared with a twin or sibling.
 pub fn full(
     ethnicity: Ethnicity,
     surname: &str,

@@ -14,14 +14,15 @@ const WEIGHTS: [u32; 17] = [7, 9, 10, 5, 8, 4, 2, 1, 6, 3, 7, 9, 10, 5, 8, 4, 2]
 /// The check character for each remainder (ISO 7064 MOD 11-2).
 const CHECKS: &[u8; 11] = b"10X98765432";
 
-/// Builds an 18-character ID number from a six-digit zone, a date of birth and an order code (odd for men).
+/// Builds an 18-character resident ID number from a six-digit area code `zone`, a date of birth and a three-digit sequence
+/// number `order` (odd for men).
 pub fn resident_id(zone: &str, birth: Date, order: u32) -> String {
     let body = format!("{zone}{}{order:03}", compact(birth));
     let check = resident_check(&body);
     format!("{body}{check}")
 }
 
-/// Computes the check character from the first 17 digits.
+/// Computes the check character of a resident ID number from its first 17 digits.
 pub fn resident_check(body: &str) -> char {
     let sum: u32 = body.chars().zip(WEIGHTS).map(|(digit, weight)| digit.to_digit(10).unwrap_or(0) * weight).sum();
     char::from(CHECKS[sum as usize % 11])
@@ -33,7 +34,7 @@ pub fn old_form(number: &str) -> String {
     format!("{}{}", number.get(..6).unwrap_or_default(), number.get(8..17).unwrap_or_default())
 }
 
-/// Replaces the check character with a wrong digit, to simulate a typo.
+/// Returns the resident ID number with its check character replaced by a wrong digit, to simulate a typo.
 pub fn wrong_check(number: &str, random: &mut Random) -> String {
     let right = number.chars().last().unwrap_or('0');
     let step = 1 + random.index(9);
@@ -48,7 +49,8 @@ pub fn as_spreadsheet_number(number: &str) -> f64 {
     format!("{kept}000").parse().unwrap_or(0.0)
 }
 
-/// Generates a card number from the BIN, the unique owner number, random filler and a valid Luhn digit.
+/// Generates a bank card number of `length` digits from the issuer prefix `bin`, the holder's unique serial number `owner`,
+/// random filler and a valid Luhn digit.
 pub fn card(bin: &str, length: usize, owner: u64, random: &mut Random) -> String {
     let mut body = format!("{bin}{owner:09}");
     while body.len() + 1 < length {
@@ -74,8 +76,9 @@ const USCC_ALPHABET: &[u8; 31] = b"0123456789ABCDEFGHJKLMNPQRTUWXY";
 /// 3^(i-1) mod 31 for the first 17 characters.
 const USCC_WEIGHTS: [usize; 17] = [1, 3, 9, 27, 19, 26, 16, 17, 20, 29, 25, 13, 8, 24, 10, 30, 28];
 
-/// Generates a civil affairs social credit code for a kind (1 to 3), a county and a fictional organisation. Real organisation
-/// codes count up from low values, while these start with `MJ9`.
+/// Generates a valid unified social credit code for a fictional organisation with the serial number `owner` in `county`. `kind`
+/// is the civil affairs organisation type, 1 to 3. Real organisation codes count up from low values, while these start with
+/// `MJ9`.
 pub fn uscc(kind: char, county: &str, owner: u64) -> String {
     let organisation = format!("MJ9{:05}", owner % 100_000);
     let sum: u32 = organisation
@@ -108,7 +111,8 @@ pub fn uuid(random: &mut Random) -> String {
     format!("{:08x}-{:04x}-{third:04x}-{fourth:04x}-{:012x}", high >> 32, high >> 16 & 0xffff, low & 0xffff_ffff_ffff)
 }
 
-/// Returns a mobile number in the machine-to-machine block 1400, which reaches no phone.
+/// Derives a mobile number from the holder's serial number `owner`. It is in the machine-to-machine block 1400, which reaches
+/// no phone.
 pub fn mobile(owner: u64) -> String {
     format!("1400{:07}", owner % 10_000_000)
 }

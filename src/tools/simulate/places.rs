@@ -70,7 +70,7 @@ impl Geography {
         places
     }
 
-    /// Returns the counties with their names, excluding functional zones.
+    /// Returns each county's six-digit code and name, excluding functional zones (statistical areas such as development zones).
     pub fn counties(&self) -> &[(&'static str, &'static str)] {
         &self.counties
     }
@@ -86,13 +86,15 @@ impl Geography {
         list[random.index(list.len())]
     }
 
-    /// Picks a functional zone to start a fictional ID number, and returns its index and code.
+    /// Picks a random functional zone, a statistical area whose code no real ID number has, to start a fictional ID number.
+    /// Returns its index in `zones` and its six-digit code.
     pub fn zone(&self, random: &mut Random) -> (u32, &'static str) {
         let ordinal = random.index(self.zones.len());
         (u32::try_from(ordinal).unwrap_or(0), self.zones[ordinal])
     }
 
-    /// Returns the index and code of the zone that an ID number starts with. Twins are registered in the same zone.
+    /// Returns the index and code of the functional zone that the ID `number` starts with, or `None` if there is none. Twins
+    /// are registered in the same zone.
     pub fn zone_of(&self, number: &str) -> Option<(u32, &'static str)> {
         let ordinal = self.zones.iter().position(|zone| number.starts_with(*zone))?;
         Some((u32::try_from(ordinal).unwrap_or(0), self.zones[ordinal]))

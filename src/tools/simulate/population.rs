@@ -147,7 +147,8 @@ impl<'a> Population<'a> {
         }
     }
 
-    /// Generates an unused ID number. Twins get adjacent order codes, as in the real registry.
+    /// Generates a resident ID number that no other simulated person has. If `twin` is given, it normally has that twin's area
+    /// code and a neighbouring sequence number, as in the real registry.
     fn number(&mut self, birth: Date, man: bool, twin: Option<&Person>, random: &mut Random) -> String {
         let (mut zone, mut zone_code) = self.places.zone(random);
         let mut order = draw_order(man, random);
@@ -173,13 +174,14 @@ impl Iterator for Population<'_> {
     }
 }
 
-/// Picks an order code: odd for men, even for women, and never 000.
+/// Picks the three-digit sequence number of a resident ID number: odd for men, even for women, and never 000.
 fn draw_order(man: bool, random: &mut Random) -> u32 {
     let half = u32::try_from(random.below(499)).unwrap_or(0) + 1;
     half * 2 - u32::from(man)
 }
 
-/// Packs a date of birth, one of nine zones and one of 1,000 order codes into a single integer.
+/// Packs the parts of a resident ID number into one integer for detecting duplicates: date of birth, index of one of nine area
+/// codes, and three-digit sequence number.
 fn slot(birth: Date, zone: u32, order: u32) -> u32 {
     let day = birth.to_julian_day() - FIRST_DAY;
     (u32::try_from(day).unwrap_or(0) * 9 + zone) * 1_000 + order

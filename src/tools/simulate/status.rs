@@ -59,7 +59,8 @@ pub struct Disability {
     pub certificate: String,
 }
 
-/// Generates a rural dibao case for about a fifth of village families.
+/// Generates a rural dibao (minimum living allowance) case for about a fifth of village families, and returns `None` for all
+/// other families.
 pub fn rural(seed: u64, family: &Family, today: Date) -> Option<RuralStatus> {
     let mut random = Random::new(seed, "rural-case", family.no);
     if family.place.urban || family.members.is_empty() || !random.chance(RURAL_RATE) || qualifies_for_tekun(seed, family, today) {
@@ -88,7 +89,8 @@ pub enum PlantedViolation {
     Settled,
 }
 
-/// Returns the violation planted on this family's tekun recipient, if any. Such persons' rows have no other defects.
+/// Returns the supervision rule violation that the simulator plants on this family's recipient of tekun (extreme poverty
+/// support), or `None`. Such persons' rows have no other defects.
 pub fn planted(seed: u64, family: &Family, today: Date) -> Option<PlantedViolation> {
     let person = family.members.first()?;
     if person.died.is_some() || !qualifies_for_tekun(seed, family, today) {
@@ -102,7 +104,8 @@ pub fn planted(seed: u64, family: &Family, today: Date) -> Option<PlantedViolati
     }
 }
 
-/// Generates tekun support for an elderly person living alone. Such a person gets no dibao (rule R2 of the domain brief).
+/// Generates tekun (extreme poverty) support for some persons aged 60 or over who live alone, and returns `None` for other
+/// families. Such a person gets no dibao (rule R2 of the domain brief).
 pub fn tekun(seed: u64, family: &Family, today: Date) -> Option<Tekun> {
     if !qualifies_for_tekun(seed, family, today) {
         return None;

@@ -48,7 +48,7 @@ use model::clock::iso_date;
 pub struct SystemSummary {
     /// Rows written across all objects and files, including duplicates.
     pub rows: u64,
-    /// Rows written, by object.
+    /// Rows written, by source table, file type or endpoint.
     pub objects: BTreeMap<&'static str, u64>,
     /// Rows that the hub must reject, excluding rows of rejected files.
     pub rejected: u64,
@@ -126,34 +126,37 @@ impl GroundTruth {
         Ok(Self { folder, persons, faults, alerts, handovers, systems: BTreeMap::new(), shared_facts: BTreeMap::new() })
     }
 
-    /// Starts the next family by clearing the shared facts.
+    /// Forgets the notes that `share_fact` stored about the previous family. Call it before generating each family.
     pub fn next_family(&mut self) {
         self.shared_facts.clear();
     }
 
-    /// Records that a valid row has exported `fact` about a person, for later systems to consult.
+    /// Notes that a simulated system exported a valid row with `fact`, such as `death`, about the person with the serial number
+    /// `person`. Later systems read `value` with `shared_fact` while generating the same family.
     pub fn share_fact(&mut self, fact: &'static str, person: u64, value: &str) {
         self.shared_facts.insert((fact, person), value.to_owned());
     }
 
-    /// Returns a fact about a person of the current family, if a valid row has exported it.
+    /// Returns the value that an earlier simulated system stored with `share_fact` for `fact` and the person with the serial
+    /// number `person`, or `None`. Only the current family's notes are kept.
     pub fn shared_fact(&self, fact: &'static str, person: u64) -> Option<&str> {
         self.shared_facts.get(&(fact, person)).map(String::as_str)
     }
 
-    /// Counts a written row.
+    /// Adds an exported row to the summary's row counts for its source system and table.
     pub fn row(&mut self, row_ref: &RowRef<'_>) {
         let system = self.systems.entry(row_ref.system).or_default();
         system.rows += 1;
         *system.objects.entry(row_ref.object).or_default() += 1;
     }
 
-    /// Counts a row with a delete marker.
+    /// Adds one to the summary's count of rows that the source system of `row_ref` marked as deleted.
     pub fn deleted(&mut self, row_ref: &RowRef<'_>) {
         self.systems.entry(row_ref.system).or_default().deleted += 1;
     }
 
-    /// Counts a row, and records its person and its defect if it has them.
+    /// Counts an exported row, and logs its person in `persons.csv` and its defect `kind` in `faults.csv`, if given. `person`
+    /// pairs the true identity with labels for how the row differs from it.
     ///
     /// # Errors
     /// The ground truth cannot be written.
@@ -170,7 +173,8 @@ impl GroundTruth {
         kind.map_or(Ok(()), |kind| self.fault(row_ref, kind))
     }
 
-    /// Records that a row refers to a person.
+    /// Adds a line to `persons.csv` saying that an exported row refers to `who`. `as_recorded` labels how the row differs from
+    /// the true identity, such as `exact` or `no_number`.
     ///
     /// # Errors
     /// The ground truth cannot be written.
@@ -180,7 +184,8 @@ impl GroundTruth {
         self.persons.write_record(line).map_err(|error| self.write_error(error))
     }
 
-    /// Records a planted defect in a row, or in a whole file if `row_ref` has no key.
+    /// Adds a planted defect to `faults.csv` and counts its expected outcome in the summary. The defect is in one row, or in a
+    /// whole file if `row_ref` has no key.
     ///
     /// # Errors
     /// The ground truth cannot be written.
@@ -207,12 +212,13 @@ impl GroundTruth {
         self.faults.write_record(line).map_err(|error| self.write_error(error))
     }
 
-    /// Counts a row of a file that must be rejected entirely.
+    /// Adds one to the summary's count of rows in files that the hub must reject entirely.
     pub fn in_rejected_file(&mut self, row_ref: &RowRef<'_>) {
         self.systems.entry(row_ref.system).or_default().rows_in_rejected_files += 1;
     }
 
-    /// Records that a row violates a supervision rule, such as R1 (paid after death).
+    /// Adds a line to `alerts.csv` saying that the supervision `rule`, such as R1 (paid after death), must raise an alert on
+    /// this row about `who`.
     ///
     /// # Errors
     /// The ground truth cannot be written.
@@ -222,8 +228,8 @@ impl GroundTruth {
         self.alerts.write_record(line).map_err(|error| self.write_error(error))
     }
 
-    /// Records that two platforms' requests, each given by system and key, belong to one matter. `link` is `stated` or
-    /// `derived`.
+    /// Adds a line to `handovers.csv` saying that the service request `key` in `system` repeats the request `number` in the
+    /// system `origin`. `link` is `stated` if the request quotes that number, and otherwise `derived`.
     ///
     /// # Errors
     /// The ground truth cannot be written.
@@ -231,7 +237,8 @@ impl GroundTruth {
         self.handovers.write_record([system, key, origin, number, link]).map_err(|error| self.write_error(error))
     }
 
-    /// Flushes all files and writes the summary.
+    /// Flushes the ground truth CSV files, then writes `summary.json` with the simulation's options and row counts, and returns
+    /// that summary.
     ///
     /// # Errors
     /// A file cannot be written.

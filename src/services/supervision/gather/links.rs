@@ -21,16 +21,17 @@ use versions::repository::facts;
 /// Maximum number of persons that one household, case, account or certificate may link.
 const MAX_LINKED_PERSONS: i64 = 40;
 
-/// The links of objects, excluding links to persons.
+/// The households, cases, accounts and certificates that records refer to, by record ID.
 #[derive(Default)]
 pub(super) struct Links {
     pub all: FxHashMap<String, Vec<Link>>,
-    /// The links in `all` that their object no longer states.
+    /// The links in `all` that their record no longer states.
     pub former: FxHashMap<String, Vec<Link>>,
 }
 
 impl Links {
-    /// Loads the links of these objects. `with_gone` also includes all former links.
+    /// Loads the households, cases, accounts and certificates that the records `objects` refer to. `with_gone` also includes
+    /// all those that the records referred to in the past.
     pub(super) async fn read(
         &mut self,
         store: &Store,
@@ -52,7 +53,8 @@ impl Links {
     }
 }
 
-/// Loads into `linked` the objects that share each link, skipping links that are already loaded.
+/// Loads into `linked` the IDs of the records that share each link (a household, case, account or certificate). Skips links
+/// that are already loaded. A link that joins too many persons gets no records.
 pub(super) async fn load_linked_objects(
     store: &Store,
     links: impl IntoIterator<Item = &Link>,
@@ -78,7 +80,7 @@ pub(super) async fn load_linked_objects(
     Ok(())
 }
 
-/// Maps each hyphenated spelling of these account links to its bare link.
+/// Maps each known hyphenated spelling of the bank accounts in `links` to the link of the same account number without hyphens.
 async fn spellings(store: &Store, links: &BTreeSet<&Link>) -> Result<FxHashMap<Link, Link>, Error> {
     let accounts: Vec<&String> = links.iter().filter(|link| link.0 == "account").map(|link| &link.1).collect();
     if accounts.is_empty() {

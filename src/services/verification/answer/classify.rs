@@ -67,7 +67,8 @@ pub(super) async fn load_queries(
     Ok(by_number)
 }
 
-/// Parses an answer and checks that it is acceptable for this query.
+/// Parses a provider's answer, and rejects it if the query is cancelled, the person is wrong, totals or dates are inconsistent,
+/// or a later answer is stored. Unless `may_correct` is set, it also rejects an answer that differs from the stored answer.
 fn validate_answer(query: &StoredQuery, value: &Value, provider_kinds: &[String], may_correct: bool) -> Result<Answer, Fault> {
     if query.state == Some(QueryState::Cancelled) {
         // Keep the message short enough for a line of an `.ERR` file.
@@ -99,7 +100,8 @@ fn validate_answer(query: &StoredQuery, value: &Value, provider_kinds: &[String]
     Ok(answer)
 }
 
-/// Classifies one answer and adds the resulting writes to `work`.
+/// Classifies a provider's answer to the query `number` as new, a correction, a duplicate or rejected. Updates `query` and adds
+/// the resulting database writes to `work`.
 pub(super) fn classify_answer(
     verifications: &VerificationStore,
     work: &mut PendingWrites,

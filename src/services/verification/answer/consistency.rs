@@ -49,8 +49,8 @@ fn stated(totals: &Value) -> Result<[Option<Decimal>; 2], Fault> {
     Ok([fields.amount(TOTALS[0])?, fields.amount(TOTALS[1])?].map(|text| text?.parse().ok()))
 }
 
-/// Returns the yuan amounts, and an upper bound in yuan for any foreign currency. Returns `None` if a foreign amount has no
-/// upper bound.
+/// Returns the accounts' non-zero amounts in yuan and, if there is foreign currency, an upper bound in yuan for its sum. The
+/// whole result is `None` if a foreign amount has no upper bound.
 fn amounts(accounts: &[Account]) -> Option<(Vec<Decimal>, Option<Decimal>)> {
     let (mut yuan, mut foreign) = (Vec::new(), None);
     for account in accounts {
@@ -70,8 +70,8 @@ fn worth(item: &AssetItem) -> Option<Decimal> {
     item.value.as_ref()?.parse().ok()
 }
 
-/// Checks that the two totals add up to the sum of the accounts, with or without named products and overdrafts. With foreign
-/// currency the exact sum is unknown, so only an upper bound is checked.
+/// Checks that an answer's deposit and wealth totals add up to the sum of its accounts, with or without overdrafts and the
+/// products in `items`. With foreign currency the exact sum is unknown, so only an upper bound is checked.
 pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[AssetItem]) -> Result<(), Fault> {
     let ([Some(deposit), Some(wealth)], Some((amounts, foreign))) = (stated(totals)?, amounts(accounts)) else { return Ok(()) };
     let found: Decimal = amounts.iter().copied().sum();
@@ -84,10 +84,11 @@ pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[AssetItem]) 
     Err(invalid_answer("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))
 }
 
-/// When only one total is given, checks that it does not exceed the listed amounts, which would mean that money is missing.
-/// Skipped for partial answers and for kinds that were not requested.
+/// If an answer gives only one of the deposit and wealth totals, checks that it does not exceed the listed amounts, which would
+/// mean that money is missing. Skipped for partial answers, and for a bank's total that is not among the requested `kinds`.
 ///
-/// `provider_kinds` lists the kinds that the provider answers. The total of a provider that is not a bank can only refer to those.
+/// `provider_kinds` lists the kinds that the provider answers. The total of a provider that is not a bank can only refer to
+/// those.
 pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value, provider_kinds: &[String]) -> Result<(), Fault> {
     let (at, total) = match stated(totals)? {
         [Some(total), None] => (0, total),
@@ -103,8 +104,8 @@ pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value,
     Err(invalid_answer(format!("/totals/{}", TOTALS[at]), "no more than the accounts have"))
 }
 
-/// Checks that balances are dated on the requested day. If banks were closed that day, the last working day before it is
-/// accepted.
+/// Checks that an answer's balance date `given`, if it has one, is the `requested` day of the query. If banks were closed that
+/// day, dates back to the last working day are accepted.
 pub(super) fn check_balance_date(given: &Value, answer: &Answer, requested: &str) -> Result<(), Fault> {
     let is_summed = |item: &AssetItem| KINDS.contains(&item.kind.as_str()) || SUMMED.contains(&item.kind.as_str());
     let has_balances = !answer.answers.is_empty() || answer.items.iter().any(is_summed);
@@ -128,8 +129,8 @@ fn parse_json_date(value: &Value) -> Option<Date> {
     date::cn_date(&text).or_else(|_| date::cn_time(&text).map(date::day_of)).ok()
 }
 
-/// Rejects items acquired after the requested day, which would otherwise count as owned on that day. Deaths and zero balances
-/// are exempt. `list` is the raw array, used to locate the error.
+/// Rejects an answer that lists an asset acquired after the `requested` day, which would otherwise count as owned on that day.
+/// Deaths and zero balances are exempt. `list` is the answer's raw array, used to locate the error.
 pub(super) fn check_ownership_dates(list: &Value, answer: &Answer, requested: &str) -> Result<(), Fault> {
     let Ok(requested) = date::cn_date(requested) else { return Ok(()) };
     let is_empty = |item: &AssetItem| MONEY.contains(&item.kind.as_str()) && worth(item) == Some(Decimal::ZERO);

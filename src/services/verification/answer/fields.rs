@@ -20,13 +20,14 @@ pub(super) struct AnswerFields<'a> {
     members: &'a Map<String, Value>,
 }
 
-/// Builds the error for an invalid value at `pointer`.
+/// Builds the `BAD_ANSWER` error for an invalid value at the JSON pointer `pointer` of a provider's answer.
 pub(super) fn invalid_answer(pointer: String, expected: impl Into<String>) -> Fault {
     Fault::new(BAD_ANSWER, "the answer is invalid").at_pointer(pointer).expected(expected)
 }
 
 impl<'a> AnswerFields<'a> {
-    /// Wraps the object at the pointer `at`. Rejects fields that are not in `known`, unless they are empty.
+    /// Wraps the JSON object `value`, which is at the JSON pointer `at` of a provider's answer. Rejects fields that are not in
+    /// `known`, unless they are empty.
     pub fn of(value: &'a Value, at: String, known: &[&str]) -> Result<Self, Fault> {
         let Some(members) = value.as_object() else { return Err(invalid_answer(at, "one object")) };
         let unknown = members.iter().find(|(name, value)| !known.contains(&name.as_str()) && !is_empty_value(value));
@@ -68,7 +69,8 @@ impl<'a> AnswerFields<'a> {
         }
     }
 
-    /// Returns a field's code from the code list `list`. Accepts the code, name or an alias, and treats `01` as `1`.
+    /// Returns the code that the field `name` has in the code list `list`, or `None` if the field is empty. Accepts the code,
+    /// name or an alias, and treats `01` as `1`. Other values are errors.
     pub fn code(&self, name: &str, list: &str) -> Result<Option<String>, Fault> {
         let Some(text) = self.text(name)? else { return Ok(None) };
         let list = CodeLists::embedded().get(list);
@@ -77,14 +79,16 @@ impl<'a> AnswerFields<'a> {
         found.map(|entry| Some(entry.code.clone())).ok_or_else(|| self.invalid(name, expected()))
     }
 
-    /// Parses an amount field and normalizes it to two decimals.
+    /// Parses the field `name` as an amount in yuan with two decimals. Returns `None` if it is empty, and an error if it is
+    /// invalid or ambiguous.
     pub fn amount(&self, name: &str) -> Result<Option<String>, Fault> {
         let Some(text) = self.text(name)? else { return Ok(None) };
         let read = if is_ambiguous_amount(text) { None } else { money::yuan(text).ok() };
         read.map(Some).ok_or_else(|| self.invalid(name, "an amount like 1200.50"))
     }
 
-    /// Parses a boolean field in the spellings used by JSON, XML and bank files.
+    /// Parses a boolean field in the spellings used by JSON, XML and bank files, such as `1`, `Y` and 是. A missing or empty
+    /// field is false.
     pub fn flag(&self, name: &str) -> Result<bool, Fault> {
         if let Value::Bool(flag) = self.get(name) {
             return Ok(*flag);

@@ -75,8 +75,8 @@ pub(super) fn parse_item(value: &Value, at: usize, provider_kinds: &[String]) ->
     })
 }
 
-/// Returns one byte of the hash of a number, unless the number is truncated or masked. Only letters and digits count, so
-/// 吉A·12345 equals 吉A12345.
+/// Returns one byte of the hash of an asset's number, such as a licence plate, or `None` if the number is truncated or masked.
+/// Only letters and digits count, so 吉A·12345 equals 吉A12345.
 fn number_fingerprint(number: &str) -> Option<u8> {
     let whole: String = nfkc(number).chars().filter(char::is_ascii_alphanumeric).collect();
     let is_masked = number.contains(['*', '＊', '…']) || whole.contains("XX");

@@ -59,7 +59,8 @@ impl Account {
         self.balance.iter().chain(&self.wealth_value).filter_map(|text| text.parse().ok())
     }
 
-    /// Returns the account as it would be stored if the bank had sent only the last digits.
+    /// Returns a copy of the account without the hash of its full number, as it would be stored if the bank had sent only the
+    /// last digits.
     fn without_fingerprints(&self) -> Self {
         Self { number_mark: None, ..self.clone() }
     }
@@ -73,7 +74,7 @@ fn yuan() -> String {
 const MAX_EXCHANGE_RATE: u32 = 30;
 
 /// Returns an upper bound in yuan for a foreign amount at any exchange rate. Returns `None` for precious metals, whose codes
-/// start with X.
+/// start with X, and for codes that are not three characters long.
 pub(super) fn max_value_in_yuan(currency: &str, amount: Decimal) -> Option<Decimal> {
     (currency.len() == 3 && !currency.starts_with('X')).then(|| amount * Decimal::from(MAX_EXCHANGE_RATE))
 }
@@ -128,14 +129,15 @@ pub enum AnswerOutcome {
     Refused(Fault),
 }
 
-/// Accepts one answer from a provider that waits for the result, so a rejection needs no separate notification.
+/// Validates and stores a provider's answer to one asset query, and returns whether it was new, a correction, a duplicate or
+/// rejected. The provider waits for this result, so a rejection needs no separate notification.
 pub async fn accept_answer(verifications: &VerificationStore, provider: &str, value: &Value) -> Result<AnswerOutcome, Error> {
     let outcomes = accept_with_retry(verifications, provider, std::slice::from_ref(value), clock::millis(), true).await?;
     outcomes.into_iter().next().ok_or_else(|| Error::Failed("an answer produced no outcome".to_owned()))
 }
 
-/// Accepts a provider's answers in one transaction and returns the results in order. Rejections are queued for notifying the
-/// provider.
+/// Validates and stores a provider's answers to asset queries in one transaction, and returns an outcome for each, in order.
+/// Rejections are queued for notifying the provider.
 pub async fn accept_answers(
     verifications: &VerificationStore,
     provider: &str,
@@ -144,7 +146,8 @@ pub async fn accept_answers(
     accept_with_retry(verifications, provider, values, 0, true).await
 }
 
-/// Like [`accept_answers`], for answers that may be older than the stored answers. They fill gaps but never correct an answer.
+/// Like [`accept_answers`], for answers that may be older than the stored answers. An answer is stored if its query is
+/// unanswered, and rejected if it differs from a stored answer.
 pub async fn accept_old_answers(
     verifications: &VerificationStore,
     provider: &str,
@@ -153,8 +156,9 @@ pub async fn accept_old_answers(
     accept_with_retry(verifications, provider, values, 0, false).await
 }
 
-/// Accepts answers, retrying failed transactions. `notified_at` is when the provider learns of rejections, or 0 if it must be
-/// notified later.
+/// Validates and stores a provider's answers, retrying failed transactions. `notified_at` is when the provider learns of
+/// rejections (Unix milliseconds), or 0 if it must be notified later. `may_correct` lets an answer replace a different stored
+/// answer.
 async fn accept_with_retry(
     verifications: &VerificationStore,
     provider: &str,
@@ -174,8 +178,8 @@ async fn accept_with_retry(
     }
 }
 
-/// Records responses that name a different query than the query that was sent. The original query stays open, and the
-/// provider is notified.
+/// Stores a rejection for each response that names a different query than the one sent. `answers` pairs the sent query's number
+/// with the response. That query stays open, and the provider is notified.
 pub async fn record_misdirected(
     verifications: &VerificationStore,
     provider: &str,

@@ -44,8 +44,9 @@ const MIN_ACCOUNT_DIGITS: usize = 10;
 const WEALTH_PRODUCT: &str = "4";
 const CLOSED: &str = "3";
 
-/// Parses an answer and checks that it has everything a verdict needs. Account numbers are truncated to their last digits
-/// immediately. `provider_kinds` lists the kinds that the provider answers.
+/// Parses a provider's answer to an asset query, and checks that its outcome, balances and totals are complete and consistent.
+/// Account numbers are truncated to their last digits immediately. `provider_kinds` lists the data kinds that the provider
+/// answers.
 pub(super) fn read(value: &Value, provider_kinds: &[String]) -> Result<Answer, Fault> {
     let fields = AnswerFields::of(value, String::new(), &ANSWER)?;
     let outcome = fields.text("outcome")?.unwrap_or_default();
@@ -143,7 +144,8 @@ pub(super) fn whole_number(number: &str) -> Option<String> {
         .filter(|digits| digits.len() >= MIN_ACCOUNT_DIGITS && digits.bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Parses the date and amount of each large outflow. All other fields are dropped, because the payee is not requested.
+/// Parses the date and amount of each large outflow from the bank account at index `at` of an answer. All other fields are
+/// dropped, because the payee is not requested.
 fn outflows(fields: &AnswerFields<'_>, at: usize) -> Result<Vec<Value>, Fault> {
     let mut outflows = Vec::new();
     for (number, value) in fields.list("large_outflows")?.iter().enumerate() {
@@ -188,7 +190,8 @@ fn require_balances(accounts: &[(usize, Account)]) -> Result<(), Fault> {
     }
 }
 
-/// Removes the data that was not requested. The authorisation and the request may use everyday names for the kinds.
+/// Removes from `answer` the accounts, amounts and items whose data kind is not in the requested `kinds`. The authorisation and
+/// the request may use everyday names for the kinds.
 pub(super) fn drop_unrequested(answer: &mut Answer, kinds: &Value) {
     let (deposit, wealth) = (is_asked(kinds, "DEPOSIT"), is_asked(kinds, "WEALTH"));
     answer.items.retain(|item| is_asked(kinds, &item.kind));

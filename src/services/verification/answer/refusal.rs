@@ -18,7 +18,8 @@ pub use crate::repository::answers::Refusal;
 const BATCH_SIZE: i64 = 32;
 const MAX_NOTIFICATIONS: i64 = 5;
 
-/// Sends a provider its pending rejections for open queries. Returns the number of new or corrected answers that came back.
+/// Notifies the provider `code` that answers to its open queries were rejected, one batch per call, and stores any answers in
+/// its replies. Returns the number of new or corrected answers.
 pub async fn notify_rejections(
     verifications: &VerificationStore,
     code: &str,
@@ -44,7 +45,8 @@ pub async fn notify_rejections(
     Ok(outcomes.iter().filter(|outcomes| matches!(outcomes, AnswerOutcome::New { .. } | AnswerOutcome::Corrected { .. })).count())
 }
 
-/// Returns the record of a notification attempt that got this reply.
+/// Builds the database update after an attempt to notify a provider of a rejected answer. It schedules a retry if the provider
+/// was unavailable, and otherwise marks the rejection as notified at `now`.
 fn notification<'a>(rejection: &'a PendingRejection, reply: &Reply, now: i64) -> Notification<'a> {
     let (notified_at, next_at) = match reply {
         Reply::Unavailable(_) => (0, now + retry_delay_ms(rejection.attempts)),

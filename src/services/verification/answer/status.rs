@@ -32,8 +32,8 @@ pub(super) fn check_status(status: &Value, outcome: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Returns whether the status reports a failed or unfinished search. Banks use their own structures, so every nested string
-/// is checked.
+/// Returns whether the `status` field of a provider's answer reports a failed or unfinished search. Banks use their own
+/// structures, so every nested string is checked.
 fn is_failed_search(status: &Value) -> bool {
     let is_no_success =
         |name: &str, value: &Value| name.eq_ignore_ascii_case("success") && (*value == false || *value == "false");
@@ -56,8 +56,8 @@ fn mentions_failure(text: &str) -> bool {
     })
 }
 
-/// Returns whether the surrounding text negates a failure term, as in `NO_ERROR`, 未发现异常, `0 errors`, `ErrorCode=0000` and
-/// 失败0笔.
+/// Returns whether the text `before` or `after` a failure term in a provider's status negates that term, as in `NO_ERROR`,
+/// 未发现异常, `0 errors`, `ErrorCode=0000` and 失败0笔.
 fn is_negated(before: &str, after: &str) -> bool {
     let is_zero = |digits: Option<&str>| digits.is_some_and(|digits| digits.parse::<u8>() == Ok(0));
     let apart = |c: char| !c.is_ascii_digit();

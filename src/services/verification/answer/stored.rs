@@ -9,12 +9,14 @@ use super::{Account, Answer, parse};
 use crate::storage::VerificationStore;
 use db::Error;
 
-/// Decrypts and normalizes a stored answer. `kinds` are the data kinds of its request.
+/// Decrypts a provider's stored answer and converts it to the current storage format. `kinds` are the data kinds that its
+/// verification request asked for.
 pub(crate) fn open(verifications: &VerificationStore, sealed: &str, kinds: &Value) -> Result<Answer, Error> {
     verifications.open(sealed).map(|answer| normalize_format_1(answer, kinds))
 }
 
-/// Normalizes an answer. Accounts that the current parser rejects stay as they were stored.
+/// Converts an answer stored in format 1 to the current format: normalizes codes and amounts, and drops data outside the
+/// requested `kinds`. Accounts that the current parser rejects are not normalized.
 fn normalize_format_1(mut answer: Answer, kinds: &Value) -> Answer {
     let has_wealth = parse::is_asked(kinds, "WEALTH");
     for stored in &mut answer.answers {

@@ -88,8 +88,8 @@ async fn store_answers(tx: &mut Tx, answered: &[NewAnswer], now: i64) -> Result<
     }
 }
 
-/// Stores rejections and returns their ledger entries. The queries stay open for a valid answer until their deadline. A
-/// resent answer adds no second ledger entry.
+/// Stores the rejections of a provider's answers, and returns audit ledger entries for those not seen before. The queries stay
+/// open for a valid answer until their deadline. `notified_at` is 0 if the provider must still be notified.
 async fn store_rejections(
     tx: &mut Tx,
     provider: &str,
@@ -126,7 +126,8 @@ async fn flag_rejected_corrections(tx: &mut Tx, inserted: &[QueryFault]) -> Resu
     Ok(())
 }
 
-/// Reopens requests that got a late answer, or a correction after a report, so that a new report is issued.
+/// Reopens verification requests so that a new report is issued: those in `answered` if the answer was late, and those in
+/// `corrected` if they have a report.
 ///
 /// Call this only while holding the ledger lock. A concurrent report without the answer has then either been issued or is
 /// waiting for the lock.

@@ -36,7 +36,9 @@ pub struct RequestedScope<'a> {
     pub today: Date,
 }
 
-/// Checks whether the authorisation allows a new request, and returns the first condition that fails.
+/// Checks that a household's authorisation allows a new asset verification request: validity period, data kinds, division,
+/// members and signatures. A member who has turned 18 since signing needs a new authorisation. Returns the first condition that
+/// fails.
 pub fn check_new_request(stored: Option<&StoredAuthorisation>, wanted: &RequestedScope<'_>) -> Result<(), Refusal> {
     // Authorisation numbers can be guessed. A caller that names no member must not learn the household's village, scope or
     // revocation.
@@ -50,8 +52,9 @@ pub fn check_new_request(stored: Option<&StoredAuthorisation>, wanted: &Requeste
     Ok(())
 }
 
-/// Checks whether the authorisation still allows a request in progress. Turning 18 does not stop it, because it refers to a
-/// date when the member was a child.
+/// Checks that a household's authorisation exists, is unrevoked, valid today and signed, and covers the data kinds, division
+/// and persons in `wanted`. Turning 18 does not stop a request in progress, because it refers to a date when the member was a
+/// child.
 pub(crate) fn check_still_valid(stored: Option<&StoredAuthorisation>, wanted: &RequestedScope<'_>) -> Result<(), Refusal> {
     let Some(stored) = stored else {
         return Err(Refusal(NO_AUTHORISATION, "no authorisation with this number is stored"));
@@ -84,7 +87,8 @@ fn covers(authorisation: &Authorisation, subject: &Subject) -> bool {
     authorisation.members.iter().any(|member| subject.is(&member.name, &member.id_type, &member.id_number))
 }
 
-/// Returns whether `kind` is in the signed scope. Both may be given as a code or as a name.
+/// Returns whether the data kind `kind`, such as deposits, is in the `scope` that the household signed. Kinds may be given as
+/// codes or as names.
 fn is_within(scope: &[String], kind: &str) -> bool {
     let found = CodeLists::embedded().get("query_kind").and_then(|list| list.find(kind));
     found.is_some_and(|found| scope.iter().any(|signed| is_same_kind(signed, &found.code)))
@@ -123,8 +127,8 @@ fn has_minor_guardian(member: &Member, authorisation: &Authorisation) -> bool {
     !has_signed_itself(member, day) && !named.is_empty() && named.iter().all(|one| is_child(one, day))
 }
 
-/// Returns whether the guardian column refers to a person. Forms use `无` or a dash for "none". `母亲` (mother) and `同上` (as
-/// above) are not names but do refer to a person.
+/// Returns whether the text in an authorisation's guardian field refers to a person. Forms use `无` or a dash for "none". `母亲`
+/// (mother) and `同上` (as above) are not names but do refer to a person.
 fn is_guardian(written: &str) -> bool {
     let trimmed = written.trim_matches(|character: char| !character.is_alphanumeric());
     let plain = compact_upper(trimmed, trimmed.len());
@@ -138,8 +142,8 @@ fn is_child(member: &Member, on: Date) -> bool {
     birth(member).is_some_and(|birth| age(birth, on) < ADULT)
 }
 
-/// Returns the member's date of birth. The stated date is parsed leniently, because it is stored as submitted and an unparsed
-/// date would make a child count as an adult.
+/// Returns the member's date of birth from the resident ID number or the stated date, or `None` if neither gives it. The stated
+/// date is parsed leniently, because it is stored as submitted and an unparsed date would make a child count as an adult.
 fn birth(member: &Member) -> Option<Date> {
     let of_number = ResidentId::parse(&member.id_number).ok().map(|number| number.birth_date());
     let stated = member.birth_date.as_deref().and_then(|day| cn_date(day).ok());

@@ -20,7 +20,8 @@ pub struct FileAnswer {
     accounts: Vec<u64>,
 }
 
-/// Groups lines by query number into answers. An answer has one line per account, or a single line without an account.
+/// Groups the detail lines of a bank's `.RSP` file by query number into answers. An answer has one line per account, or a
+/// single line without an account.
 pub fn answers(lines: &[Vec<String>]) -> Vec<FileAnswer> {
     let mut answers: Vec<FileAnswer> = Vec::new();
     let mut indexes = BTreeMap::new();
@@ -91,7 +92,8 @@ impl FileAnswer {
         self.value["query_no"].as_str().unwrap_or_default()
     }
 
-    /// Formats the rejection of this answer for the bank: line, field and expected value.
+    /// Formats the message for the bank's `.ERR` file that explains why this answer was rejected: line number, field and
+    /// expected value.
     pub fn error(&self, fault: &Fault) -> String {
         let pointer = fault.place.pointer.as_deref().unwrap_or_default();
         let parts: Vec<&str> = pointer.split('/').skip(1).collect();
@@ -113,14 +115,14 @@ pub fn error(fault: &Fault) -> String {
     }
 }
 
-/// Like [`error`], but prefixes the extension unless it is `RSP`. The hub's `.ERR` has the same name for all three file
-/// types, and banks assume that it refers to the `.RSP`.
+/// Like [`error`], but starts the message with the rejected file's `extension` unless that is `RSP`. The hub's `.ERR` has the
+/// same name for all three file types, and banks assume that it refers to the `.RSP`.
 pub fn error_for_extension(extension: &str, fault: &Fault) -> String {
     if extension == "RSP" { error(fault) } else { fit_error_text(&format!("{extension}: {}", error(fault))) }
 }
 
-/// Drops non-ASCII characters and truncates to the field width. The width is in bytes, and a message may list codes in
-/// Chinese.
+/// Fits a message into a line of an `.ERR` file by dropping non-ASCII characters and truncating to `ERROR_TEXT_BYTES`. The
+/// field width is in bytes, and a message may list codes in Chinese.
 fn fit_error_text(text: &str) -> String {
     text.chars().filter(char::is_ascii).take(ERROR_TEXT_BYTES).collect()
 }

@@ -42,7 +42,7 @@ pub const ANSWER: Layout = &[
 pub const ERROR: Layout = &[("E", 1), ("code", 8), ("text", 60)];
 pub const TRAILER: Layout = &[("T", 1), ("count", 8), ("signature", 88)];
 
-/// Encodes one line, including its CRLF.
+/// Encodes `values` as one CSV or fixed-width line of a bank file, in GB 18030 and ending in CRLF.
 ///
 /// # Errors
 /// A value exceeds its width, or cannot safely be written as text.
@@ -81,7 +81,7 @@ fn quoted(value: &str) -> String {
     if value.contains([',', '"']) { format!("\"{}\"", value.replace('"', "\"\"")) } else { value.to_owned() }
 }
 
-/// Splits one line, given without its line ending, into fields.
+/// Decodes one line of a bank file, given without its line ending, into the trimmed fields of `layout`.
 ///
 /// # Errors
 /// The charset, the number of fields or the type letter is wrong.
@@ -114,8 +114,8 @@ pub fn read(form: LineFormat, layout: Layout, line: &[u8]) -> Result<Vec<String>
     Ok(fields)
 }
 
-/// Returns the code of an error line. The message is not parsed, because it may have commas, another charset or another
-/// length.
+/// Returns the error code from a line of a bank's `.ERR` file. The message is not parsed, because it may have commas, another
+/// charset or another length.
 ///
 /// # Errors
 /// The line does not start with `E` and a code.

@@ -60,24 +60,27 @@ pub const MAX_FILE_BYTES: u64 = 32 << 20;
 pub trait DropBox: Send + Sync {
     /// Returns the line format of this bank's files.
     fn form(&self) -> LineFormat;
-    /// Atomically writes a file to `out`, replacing any file of the same name.
+    /// Atomically writes a file to the folder `out`, which the bank reads, replacing any file of the same name.
     async fn put(&self, name: &str, bytes: &[u8]) -> Result<(), Fault>;
-    /// Lists the finished files in `in`, oldest first. Files from the same second are sorted by name.
+    /// Lists the names of the finished files in the folder `in`, which the bank writes, oldest first. Files from the same
+    /// second are sorted by name.
     async fn list(&self) -> Result<Vec<String>, Fault>;
-    /// Signals that the last listing was not useful, so the next listing must not be delayed.
+    /// Makes the next `list` call scan the folder without delay, because the last listing was not useful. The default does
+    /// nothing.
     fn rescan_now(&self) {}
-    /// Signals that a file was unusable. It may be omitted from listings for a while, unless it changes.
+    /// Allows `list` to omit this unusable file for a while, unless the file changes. The default does nothing.
     fn skip_for_now(&self, _name: &str) {}
-    /// Returns whether the file appeared not to be being written at the last listing.
+    /// Returns whether the bank appeared to have finished writing this file at the last listing.
     fn is_stable(&self, name: &str) -> bool;
-    /// Reads a file from `in`. Returns `None` if it is gone or larger than [`MAX_FILE_BYTES`].
+    /// Reads a file that the bank wrote to the folder `in`. Returns `None` if it is gone or larger than [`MAX_FILE_BYTES`].
     async fn read(&self, name: &str) -> Result<Option<Vec<u8>>, Fault>;
-    /// Deletes a file from `in` if it still has the content `taken`, because the bank may have replaced it. A missing file
-    /// counts as success.
+    /// Deletes a file from the folder `in` if it still has the content `taken` that the hub read, because the bank may have
+    /// replaced it. A missing file counts as success.
     async fn remove(&self, name: &str, taken: &[u8]) -> Result<(), Fault>;
     /// Signs content with the hub's key for this bank.
     fn sign(&self, content: &[u8]) -> String;
-    /// Verifies the bank's signature. Returns true if no key is configured for the bank.
+    /// Returns whether `signature` is the bank's valid signature of `content`. Also returns true if no key is configured for
+    /// the bank.
     fn is_signed(&self, content: &[u8], signature: &str) -> bool;
 }
 
@@ -101,7 +104,8 @@ impl BatchFileName {
         format!("{series}_{}_{}_{:04}", self.bank, self.day, self.seq)
     }
 
-    /// Parses a file name with the prefix `series`, for any bank. Also returns the extension.
+    /// Parses a file name of the form `<series>_<bank>_<yyyymmdd>_<seq>.<extension>`, for any bank, and returns the extension
+    /// separately. Returns `None` for other names.
     pub fn parse<'a>(series: &str, file: &'a str) -> Option<(Self, &'a str)> {
         let (stem, extension) = file.rsplit_once('.')?;
         let mut parts = stem.strip_prefix(series)?.strip_prefix('_')?.rsplitn(3, '_');
@@ -114,7 +118,8 @@ impl BatchFileName {
         Some((Self { bank: bank.to_owned(), day: day.to_owned(), seq: seq.parse().ok()? }, extension))
     }
 
-    /// Parses a file name for this prefix and bank, ignoring case. Returns the extension in upper case.
+    /// Parses the name `file`, ignoring case, and returns its extension separately in upper case. Returns `None` unless it is a
+    /// valid name with the prefix `series` for this `bank`.
     pub fn of(series: &str, bank: &str, file: &str) -> Option<(Self, String)> {
         let file = file.to_ascii_uppercase();
         let (name, extension) = Self::parse(series, &file).filter(|(name, _)| name.bank.eq_ignore_ascii_case(bank))?;
@@ -127,7 +132,7 @@ pub fn compact(day: &str) -> String {
     day.replace('-', "")
 }
 
-/// Returns the fields of a query's line, in the order of [`line::QUERY`].
+/// Converts an `asset-query` record to the fields of its line in a bank's request file, in the order of [`line::QUERY`].
 pub fn query_fields(record: &Value) -> [String; 6] {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let subject = &record["subject"];

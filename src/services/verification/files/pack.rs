@@ -12,7 +12,8 @@ use errors::Fault;
 /// The format version, which is the first header field after the type letter.
 const FORM: &str = "JLHD/1";
 
-/// Builds a file from encoded detail lines. `sign` signs everything before the trailer.
+/// Builds a complete file for a bank: a header with the line count and digest, the encoded `details` lines, and a trailer with
+/// a signature. `sign` signs everything before the trailer.
 ///
 /// # Errors
 /// A name or number does not fit its field.
@@ -102,7 +103,8 @@ pub fn fields(form: LineFormat, layout: Layout, details: &[&[u8]]) -> Result<Vec
     details.iter().enumerate().map(read).collect()
 }
 
-/// Returns whether an `.ERR` file reports damage in transit, which resending can fix.
+/// Returns whether the first detail line of a bank's `.ERR` file reports damage in transit (truncation, or a wrong count or
+/// digest), which resending can fix.
 ///
 /// # Errors
 /// The first detail line is not an error line.

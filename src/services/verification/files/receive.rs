@@ -19,7 +19,8 @@ use ledger::Kind;
 /// Maximum number of uploads of a request file that the bank reports as damaged.
 const MAX_UPLOADS: i64 = 5;
 
-/// Processes every file in `in`. An unusable file stays there, gets one `.ERR` reply, and does not block other files.
+/// Processes a bank's `.ACK`, `.RSP` and `.ERR` files in the folder `in`, and counts the accepted answers and the rejections.
+/// An unusable file stays there, gets one `.ERR` reply, and does not block other files.
 pub async fn process_inbox(
     verifications: &VerificationStore,
     bank: &str,
@@ -94,11 +95,10 @@ impl InboundFile<'_> {
         }
     }
 
-    /// Handles a file that was processed before. Returns the numbers of accepted and rejected answers.
+    /// Deletes a bank file whose content was processed before. Returns the numbers of accepted and rejected answers.
     ///
-    /// A repeated file never corrects an answer. The bank may have meant it to undo a correction, so it gets an error
-    /// each time the file is removed. Answers are still applied to queries that have only now become known, for example after
-    /// a restore.
+    /// A repeated file never corrects an answer. The bank may have meant it to undo a correction, so it gets an error each time
+    /// the file is removed. Answers are still applied to queries that have only now become known, for example after a restore.
     async fn handle_duplicate(&self, extension: &str) -> Result<(usize, usize), Error> {
         let rows = if extension == "RSP" { self.rows().unwrap_or_default() } else { Vec::new() };
         let answered = self.received().apply_again(&rows).await?;
@@ -113,7 +113,8 @@ impl InboundFile<'_> {
         Ok(self.report_superseded(answered).await)
     }
 
-    /// Retries deleting a processed `.RSP` file. Its answers are not evaluated again until the deletion succeeds.
+    /// Retries deleting a processed `.RSP` file, and returns the numbers of accepted and rejected answers. Its answers are not
+    /// evaluated again until the deletion succeeds.
     async fn retry_removal(&self, extension: &str) -> Result<(usize, usize), Error> {
         if !self.remove_file(extension).await? {
             return Ok((0, 0));
@@ -123,7 +124,8 @@ impl InboundFile<'_> {
         Ok(self.report_superseded(answered).await)
     }
 
-    /// Reports to the bank the answers that a later answer has superseded. The other rejections were reported before.
+    /// Uploads an `.ERR` file that lists the answers rejected because a later answer is stored. Other rejections were reported
+    /// before. Returns the numbers of accepted and superseded answers.
     async fn report_superseded(&self, mut answered: FileOutcome) -> (usize, usize) {
         let superseded = SECOND_ANSWER.to_string();
         answered.refused.retain(|(code, _)| *code == superseded);
@@ -179,7 +181,7 @@ impl InboundFile<'_> {
         Ok(counts)
     }
 
-    /// Verifies the file and returns its detail lines.
+    /// Verifies the file's header, line count, digest and signature, and returns its detail lines.
     fn details(&self) -> Result<Vec<&[u8]>, Fault> {
         let unpacked =
             pack::unpack(self.folder.form(), self.name, self.bytes, |content, text| self.folder.is_signed(content, text));
@@ -204,8 +206,9 @@ impl InboundFile<'_> {
         Ok(Ok(()))
     }
 
-    /// Handles the bank's rejection of a request file. A file damaged in transit is uploaded again. Any other error ends the
-    /// queries that it sent for the first time.
+    /// Handles the bank's `.ERR` reply to a request file. A file damaged in transit is uploaded again, up to `MAX_UPLOADS`
+    /// times. Otherwise the queries that it sent for the first time become refused. The inner error means that the `.ERR` file
+    /// itself is invalid.
     async fn handle_err(&self) -> Result<Result<(), Fault>, Error> {
         let is_damaged = match self.is_about_damage() {
             Ok(damaged) => damaged,
@@ -225,7 +228,7 @@ impl InboundFile<'_> {
         Ok(Ok(()))
     }
 
-    /// Moves the matching request file to `state` if it is in one of the states `from`.
+    /// Sets the state of the hub's request file that this bank file replies to, if its current state is in `from`.
     async fn set_request_file_state(&self, state: FileState, from: &[FileState]) -> Result<(), Error> {
         files::set_state(&self.verifications.store, &self.name.stem(), state, from).await
     }
@@ -265,7 +268,8 @@ impl InboundFile<'_> {
         uploaded.is_ok()
     }
 
-    /// Reports an unusable file to the bank, the ledger and the log, once per content.
+    /// Sends the bank an `.ERR` reply for this unusable file, and logs `fault`. The audit ledger gets one entry per file
+    /// content and error. If the upload fails, nothing is stored, so the next pass retries.
     async fn reject_file(&self, extension: &str, fault: &Fault) -> Result<(), Error> {
         let code = fault.code.to_string();
         if !self.upload_errors(&[(code, answer_lines::error_for_extension(extension, fault))]).await {

@@ -53,13 +53,13 @@ impl ReceivedFile<'_> {
     }
 
     /// Returns the error code from processing this file earlier, which is empty after success. Returns `None` if the file is
-    /// new or still has waiting answers.
+    /// new or has answers that are not applied yet.
     pub async fn previous_result(&self) -> Result<Option<String>, Error> {
         files::received_result(&self.verifications.store, self.key()).await
     }
 
-    /// Marks the file as processed, except for the answers to the `waiting` queries. Returns whether the stored state
-    /// changed.
+    /// Marks the file as processed, except for the answers to the query numbers in `waiting`, whose requests cannot be
+    /// decrypted yet. Returns whether the stored state changed.
     pub async fn mark_processed(&self, waiting: &[String]) -> Result<bool, Error> {
         let fault = (!waiting.is_empty()).then_some(UNDECRYPTABLE);
         files::mark_processed(&self.verifications.store, self.key(), fault, waiting).await
@@ -70,13 +70,14 @@ impl ReceivedFile<'_> {
         files::flag_processed(&self.verifications.store, self.key(), FOLDER_UNAVAILABLE).await
     }
 
-    /// Applies the answers in these lines. If some were recorded as waiting, applies only those.
+    /// Validates and stores the answers in `rows`, the detail lines of this `.RSP` file. If an earlier pass left some answers
+    /// unapplied, stores only those answers.
     pub async fn apply(&self, rows: &[Vec<String>]) -> Result<FileOutcome, Error> {
         self.apply_with(rows, self.may_be_old().await?).await
     }
 
-    /// Applies the answers of a file that was seen before. They never correct an answer, because later answers may have been
-    /// accepted since.
+    /// Validates and stores the answers in `rows` from a file that was seen before. They never replace a stored answer, because
+    /// later answers may have been accepted since.
     pub async fn apply_again(&self, rows: &[Vec<String>]) -> Result<FileOutcome, Error> {
         self.apply_with(rows, true).await
     }
@@ -150,8 +151,8 @@ impl ReceivedFile<'_> {
         Ok(refused)
     }
 
-    /// Returns the queried person's ID number for each query to this bank that the lines name. The value is `None` if the
-    /// request is closed or cannot be decrypted.
+    /// Returns the queried person's ID number by query number, for each query to this bank that the file's `rows` name. The
+    /// value is `None` if the verification request is closed or cannot be decrypted.
     async fn queried_id_numbers(&self, rows: &[Vec<String>]) -> Result<BTreeMap<String, Option<String>>, Error> {
         // PostgreSQL rejects text that contains a zero byte.
         let numbers: Vec<&str> = rows.iter().map(|fields| fields[1].as_str()).filter(|number| !number.contains('\0')).collect();
@@ -166,8 +167,8 @@ impl ReceivedFile<'_> {
         Ok(id_numbers)
     }
 
-    /// Returns whether this file may predate accepted answers. Format 1 has no record of files named in a different case, so
-    /// the first file with such a name may have been waiting in the folder.
+    /// Returns whether this file may be older than answers that are already stored. Data format 1 did not track files named in
+    /// a different letter case, so the first file with such a name may have been waiting in the folder.
     async fn may_be_old(&self) -> Result<bool, Error> {
         Ok(self.file != format!("{}.RSP", self.name.stem())
             && !files::has_other_content(&self.verifications.store, self.key()).await?)
@@ -181,8 +182,8 @@ impl ReceivedFile<'_> {
         }
     }
 
-    /// Applies answers as a batch, falling back to one at a time. Yields `None` for an answer whose request cannot be
-    /// decrypted.
+    /// Validates and stores answers in one transaction, falling back to one at a time if a request cannot be decrypted. Returns
+    /// an outcome per answer, or `None` where decryption fails. With `may_be_old`, no stored answer is replaced.
     async fn accept_each(&self, values: &[Value], may_be_old: bool) -> Result<Vec<Option<AnswerOutcome>>, Error> {
         match self.accept_all(values, may_be_old).await {
             Err(Error::Incompatible(_)) => {}

@@ -26,7 +26,8 @@ const MAX_FIXED_WIDTH_SEQ: i64 = 9_999;
 /// Working days after which a bank is reminded of unanswered queries.
 const REMINDER_WORKDAYS: u32 = 3;
 
-/// Creates a file from the due queries and uploads pending files. Returns the number of queries sent.
+/// Puts a bank's waiting asset queries into a new request file, and uploads the request files whose first attempt or retry time
+/// has come. Returns the number of queries uploaded.
 pub async fn send(
     verifications: &VerificationStore,
     agreements: &Agreements,
@@ -65,10 +66,10 @@ pub async fn send(
     Ok(sent)
 }
 
-/// Moves queries that awaited a call into the file channel after their bank switched to files.
+/// Requeues for the next request file the queries that awaited another API call when their bank switched to file exchange.
 ///
-/// They are found by `next_at`, which a call always sets. It is also cleared on queries already in a file, which have it from
-/// a delay or reminder, so that later passes do not read them again.
+/// They are found by `next_at`, which a call always sets. It is also cleared on queries already in a file, which have it from a
+/// delay or reminder, so that later passes do not read them again.
 async fn migrate_from_calls(verifications: &VerificationStore, bank: &str) -> Result<(), Error> {
     let numbers = queries::scheduled_for_retry(&verifications.store, bank, MAX_QUERIES_PER_FILE).await?;
     if !numbers.is_empty() {
@@ -77,7 +78,8 @@ async fn migrate_from_calls(verifications: &VerificationStore, bank: &str) -> Re
     Ok(())
 }
 
-/// Assigns due queries to a new request file. Retries of the upload use the same file name.
+/// Assigns up to `MAX_QUERIES_PER_FILE` of a bank's waiting asset queries to a new request file in the database, without
+/// uploading it. Retries of the upload use the same file name.
 pub(crate) async fn create_request_file(
     verifications: &VerificationStore,
     agreements: &Agreements,
@@ -129,7 +131,8 @@ pub(crate) async fn create_request_file(
     tx.commit().await
 }
 
-/// Fails queries that cannot be encoded in the bank's format. The report lists them.
+/// Marks these asset queries as `FAILED` because they cannot be encoded in the bank's file format. The verification report
+/// lists them as missing.
 async fn fail(verifications: &VerificationStore, queries: &[Query]) -> Result<(), Error> {
     if queries.is_empty() {
         return Ok(());
@@ -140,12 +143,13 @@ async fn fail(verifications: &VerificationStore, queries: &[Query]) -> Result<()
     Ok(())
 }
 
-/// Encodes the detail line of one query.
+/// Encodes an `asset-query` record as a detail line of a bank's request file.
 fn query_line(form: line::LineFormat, record: &Value) -> Result<Vec<u8>, Fault> {
     line::write(form, line::QUERY, &query_fields(record).each_ref().map(String::as_str))
 }
 
-/// Requeues unanswered queries for a new file before they expire. Each is repeated once, with the same query number.
+/// Requeues a bank's unanswered queries for a new request file once their file's reminder time has passed, unless they have
+/// expired. Each is repeated once, with the same query number.
 async fn remind(verifications: &VerificationStore, bank: &str, now: i64) -> Result<(), Error> {
     let names = files::due_for_reminder(&verifications.store, bank, now).await?;
     if names.is_empty() {
@@ -161,8 +165,8 @@ async fn remind(verifications: &VerificationStore, bank: &str, now: i64) -> Resu
     Ok(())
 }
 
-/// Returns the records of a file that may still be sent. A query whose agreement has ended since is removed from the file and
-/// requeued.
+/// Returns the payloads of those `queries` in the request file `file` that a data-sharing agreement still allows. The rest are
+/// removed from the file and requeued.
 async fn records_still_allowed(verifications: &VerificationStore, file: &str, queries: Vec<Query>) -> Result<Vec<Value>, Error> {
     let ended: Vec<&str> = queries.iter().filter(|query| query.event.is_none()).map(|query| query.number.as_str()).collect();
     if !ended.is_empty() {
@@ -171,7 +175,8 @@ async fn records_still_allowed(verifications: &VerificationStore, file: &str, qu
     Ok(queries.into_iter().filter_map(|query| query.event).map(|event| event.data.record).collect())
 }
 
-/// Uploads a request file and returns its number of queries. An empty file is not uploaded.
+/// Encodes the query `records` as a signed `.REQ` file, uploads it to the bank's folder, and returns the number of queries. An
+/// empty file is not uploaded.
 async fn upload_request_file(folder: &dyn DropBox, name: &BatchFileName, records: &[Value]) -> Result<usize, Fault> {
     if records.is_empty() {
         return Ok(0);

@@ -104,13 +104,15 @@ impl HouseholdAssets {
         held.map(|(currency, sum)| json!({ "currency": currency, "total": format!("{sum:.2}") })).collect()
     }
 
-    /// Returns an upper bound in yuan for the household's total at any exchange rate, or `None` if there is no bound.
+    /// Returns an upper bound in yuan for the household's total at any exchange rate, or `None` if a holding such as precious
+    /// metal has no bound.
     fn upper_bound(&self) -> Option<Decimal> {
         let mut held = self.foreign.iter().filter(|(_, sum)| !sum.is_zero());
         held.try_fold(self.total(), |total, (currency, sum)| Some(total + max_value_in_yuan(currency, *sum)?))
     }
 
-    /// Returns one entry per kind, with the amounts found and declared.
+    /// Returns one report entry per asset kind, with the amount that the providers found and the amount that the household
+    /// `declared`.
     fn by_kind(&self, declared: &Value) -> Vec<Value> {
         let money = |amount: &Decimal| format!("{amount:.2}");
         let accounts =
@@ -193,18 +195,20 @@ pub(super) fn compose(
     }))
 }
 
-/// Rounds to fen, half up, as settlements and the reports from econ-verify do.
+/// Rounds an amount in yuan to two decimals (fen), half up, as medical settlements and the reports of the econ-verify source
+/// system do.
 fn to_the_fen(amount: Decimal) -> Decimal {
     amount.round_dp_with_strategy(2, RoundingStrategy::MidpointAwayFromZero)
 }
 
-/// Returns whether the request asked for the kind `code`. `request` is the value of the `kinds` column.
+/// Returns whether a verification request asked for the data kind `code`, or has no list of kinds. `request` is the JSON in its
+/// `kinds` column.
 fn is_asked(request: &Value, code: &str) -> bool {
     request["kinds"].as_array().is_none_or(|asked| asked.iter().filter_map(Value::as_str).any(|kind| is_same_kind(kind, code)))
 }
 
-/// Returns whether the request covers a financial kind. The limit applies to money, so a request for vehicles alone cannot
-/// show that a household is within it.
+/// Returns whether a verification request asks for deposits, wealth products, securities or insurance. The asset limit applies
+/// to money, so a request for vehicles alone cannot show that a household is within it.
 fn is_about_money(request: &Value) -> bool {
     ["DEPOSIT", "WEALTH"].into_iter().chain(FINANCIAL).any(|code| is_asked(request, code))
 }
@@ -234,7 +238,8 @@ fn amount(value: &Value) -> Option<Decimal> {
     money::yuan(&value.as_str()?.replace(char::is_whitespace, "")).ok()?.parse().ok()
 }
 
-/// Lists undeclared and understated assets, name mismatches and reported deaths.
+/// Lists the assets that the household's `declaration` omits or understates, and the name mismatches and deaths that providers
+/// reported. Assets are compared only if the household declared at least one kind.
 fn discrepancies(found: &HouseholdAssets, declaration: &Value) -> Vec<Value> {
     let mut list = found.mismatches.clone();
     let Some(declared) = declaration["declared"].as_object().filter(|declared| !declared.is_empty()) else { return list };

@@ -29,8 +29,8 @@ pub(super) fn dedup_joint_assets(all: &mut [MemberAnswer]) {
     }
 }
 
-/// If any entry has only the last digits of its number, drops the fingerprints of all entries with those digits, since it
-/// could match any of them.
+/// Clears the full-number hash (`number_mark`) of every account and item that shares its last four characters with an asset
+/// that has no such hash, because that asset could be any of them.
 fn drop_ambiguous_fingerprints(answers: &mut [MemberAnswer]) {
     let mut numbers = Vec::new();
     for Answer { answers, items, .. } in answers.iter_mut().map(|entry| &mut entry.answer) {
@@ -50,8 +50,8 @@ fn joint_outflows(answers: &[MemberAnswer]) -> Vec<([String; 3], Value)> {
     accounts.flat_map(|(key, one)| one.large_outflows.iter().map(move |outflow| (key.clone(), outflow.clone()))).collect()
 }
 
-/// Copies the outflows in `outflows` to the account entries that survived deduplication. A bank may list an outflow only under
-/// the owner who made it.
+/// Adds each large outflow in `outflows` to the copy of its joint account that survived deduplication, unless it is already
+/// there. A bank may list an outflow only under the owner who made it.
 fn keep_outflows(answers: &mut [MemberAnswer], outflows: Vec<([String; 3], Value)>) {
     let mut kept = joint_outflows(answers);
     for one in outflows {
@@ -88,8 +88,8 @@ fn joint_account_key(account: &Account) -> Option<AssetKey> {
     account_key(account).filter(|_| account.joint)
 }
 
-/// Returns an account's key and amount. The key normally excludes the balance, because a correction or appeal may have
-/// updated only one owner's answer.
+/// Returns the key that identifies a bank account across household members' answers, with its total value, or `None` if it has
+/// no number. The key normally excludes the balance, because a correction or appeal may have updated only one owner's answer.
 fn account_key(account: &Account) -> Option<AssetKey> {
     let tail = &account.account_tail4;
     if tail.is_empty() {
@@ -101,8 +101,9 @@ fn account_key(account: &Account) -> Option<AssetKey> {
     Some(([number, account.account_type.clone(), account.currency.clone()], held))
 }
 
-/// Returns the key of a house or vehicle. They have no joint flag and their numbers often end alike, so the key includes name
-/// and value. Most vehicles are listed as `小型轿车` without a value, and use their date instead.
+/// Returns the key that identifies a house or vehicle across household members' answers, or `None` for other items and unusable
+/// numbers. They have no joint flag and their numbers often end alike, so the key includes name and value. Most vehicles are
+/// listed as `小型轿车` without a value, and use their date instead.
 fn property_key(item: &AssetItem) -> Option<AssetKey> {
     let detail = item.value.as_ref().or_else(|| item.since.as_ref().filter(|_| item.kind == "VEHICLE"));
     let key = || {
@@ -127,15 +128,15 @@ fn is_plate(tail: &str) -> bool {
     matches!((capitals, digits), (1, 3) | (2, 2)) && !tail.contains("XX")
 }
 
-/// Returns whether the last characters are a real number and not filler such as `****`, `不详` or zeros. Three digits suffice,
-/// because deed numbers end in `号`.
+/// Returns whether `tail`, the last characters of an account or asset number, is a real number and not filler such as `****`,
+/// `不详` or zeros. Three digits suffice, because deed numbers end in `号`.
 fn is_number(tail: &str) -> bool {
     let digits = || tail.bytes().filter(u8::is_ascii_digit);
     digits().count() >= 3 && digits().any(|digit| digit != b'0')
 }
 
-/// Keeps each asset only in the list that reports the largest total for it. Totals are compared because one card may have
-/// several deposits.
+/// Given one list of assets per household member, keeps each shared asset only in the list with the largest total for it.
+/// Totals are compared because one card may have several deposits. Assets for which `key_of` returns `None` always stay.
 fn keep_largest<T>(lists: Vec<&mut Vec<T>>, key_of: fn(&T) -> Option<AssetKey>) {
     let mut sums: BTreeMap<[String; 3], BTreeMap<usize, Decimal>> = BTreeMap::new();
     for (at, list) in lists.iter().enumerate() {

@@ -24,8 +24,8 @@ use model::clock;
 
 pub use view::{newest, purge_expired_details, report_for_status, status, version};
 
-/// Issues a report for each request whose queries have all ended and whose current answers are not in a report yet. Returns
-/// the number issued.
+/// Issues a report for each verification request whose queries have all ended and whose current answers are not in a report
+/// yet. Returns the number issued. A failing report does not block the rest, and its error is returned at the end.
 pub async fn issue_due(verifications: &VerificationStore) -> Result<usize, Error> {
     let (mut issued, mut failed) = (0, None);
     for (request_no, version) in requests::due_for_report(&verifications.store).await? {
@@ -60,7 +60,8 @@ async fn next_version(verifications: &VerificationStore, request_no: &str, versi
     Ok(if is_later { version + 1 } else { version.max(restored / 1000) + 1 })
 }
 
-/// Issues the next version of a report. Returns false if another process already has.
+/// Builds and stores the report that follows `version` for a verification request, and logs it in the audit ledger. Returns
+/// false without a report if, for example, another process has already issued it.
 async fn issue(verifications: &VerificationStore, request_no: &str, version: i64) -> Result<bool, Error> {
     let next = next_version(verifications, request_no, version).await?;
     let mut tx = verifications.store.begin().await?;
@@ -96,14 +97,15 @@ fn group_by_member(queries: &[ReportedQuery]) -> Vec<&[ReportedQuery]> {
     queries.chunk_by(|one, next| (&one.provider, one.member) == (&next.provider, next.member)).collect()
 }
 
-/// Returns the newest answered query of a group, or the newest query if none was answered. An unanswered appeal leaves the
-/// earlier answer in force.
+/// Returns the query whose result counts, among one provider's queries about one household member (`rounds`, oldest first).
+/// That is the newest answered query, or else the newest query, so an unanswered appeal leaves the earlier answer in force.
 fn in_force(rounds: &[ReportedQuery]) -> &ReportedQuery {
     rounds.iter().rfind(|query| query.is(QueryState::Answered)).unwrap_or(&rounds[rounds.len() - 1])
 }
 
-/// Returns the result of each appeal query: changed, confirmed or unanswered. An appeal's answer has a different reference
-/// date than the request.
+/// Builds a report's `appeals` list: for each provider and household member that was queried again, whether the earlier answer
+/// changed, was confirmed or got no reply. Each entry has a reference date, because an appeal's answer uses a different date
+/// than the request.
 fn appeals(verifications: &VerificationStore, rounds: &[&[ReportedQuery]], details: &RequestDetails) -> Result<Value, Error> {
     let request: Value = serde_json::from_str(&details.kinds).unwrap_or_default();
     let answer_of = |query: &ReportedQuery| stored::open(verifications, &query.encrypted_answer, &request["kinds"]);

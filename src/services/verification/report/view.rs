@@ -37,12 +37,13 @@ pub async fn purge_expired_details(verifications: &VerificationStore, now: i64, 
     Ok(closed.len())
 }
 
-/// Loads the newest report of a request.
+/// Loads and decrypts the newest report of a verification request. Returns `None` if it has no report.
 pub async fn newest(verifications: &VerificationStore, request_no: &str) -> Result<Option<Value>, Error> {
     version(verifications, request_no, None).await
 }
 
-/// Loads one version of a request's report, by default the newest. `replaced_by` names the report that superseded it.
+/// Loads and decrypts one version of a verification request's report, or the newest if `version` is `None`. Returns `None` if
+/// there is no such report. The field `replaced_by` names the report that superseded it.
 pub async fn version(verifications: &VerificationStore, request_no: &str, version: Option<i64>) -> Result<Option<Value>, Error> {
     let Some(report) = requests::report(&verifications.store, request_no, version).await? else { return Ok(None) };
     let mut body: Value = verifications.open(&report.encrypted_body)?;
@@ -64,8 +65,8 @@ async fn refused_corrections(verifications: &VerificationStore, request_no: &str
     Ok(answers.iter().map(|(provider, member)| json!({ "provider": provider, "member": member })).collect())
 }
 
-/// Loads the report to show with a [`status`]: the version `named`, or else the newest. Never returns a report issued after
-/// the status was read.
+/// Loads the verification report to show with a request's [`status`]: the version `named`, or else the newest. Returns `None`
+/// if that version did not exist when the status was read.
 pub async fn report_for_status(
     verifications: &VerificationStore,
     status: &Value,
@@ -90,7 +91,8 @@ async fn versions(verifications: &VerificationStore, request_no: &str, newest: i
     Ok(reports.iter().enumerate().map(to_json).collect())
 }
 
-/// Returns a request's status: its state, its reports, query counts by state, and the providers that have not answered.
+/// Returns a verification request's status as JSON: its state, its reports, query counts by state, and the providers that have
+/// not answered. Returns `None` if no request has this number.
 pub async fn status(verifications: &VerificationStore, request_no: &str) -> Result<Option<Value>, Error> {
     let Some(request) = requests::summary(&verifications.store, request_no).await? else { return Ok(None) };
     let mut states: BTreeMap<String, i64> = BTreeMap::new();

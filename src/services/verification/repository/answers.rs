@@ -11,7 +11,7 @@ use super::{
 use db::{Arg, Error, Row, Store, Tx};
 use model::clock;
 
-/// Keeps a copy of the stored answers that these answers are about to replace.
+/// Copies the current answers of the queries in `answers` to `verification_earlier`, before corrections overwrite them.
 pub(crate) async fn keep_replaced(tx: &mut Tx, answers: &[NewAnswer], now: i64) -> Result<(), Error> {
     let sql = "INSERT INTO verification_earlier (query_no, outcome, answer, answered_at, replaced_at) \
                SELECT query_no, outcome, answer, answered_at, CAST($2 AS BIGINT) FROM verification_query \
@@ -19,7 +19,8 @@ pub(crate) async fn keep_replaced(tx: &mut Tx, answers: &[NewAnswer], now: i64) 
     tx.execute(sql, &[json_keys(answers.iter().map(|answer| &answer.number)), now.into()]).await.map(drop)
 }
 
-/// Returns the provider and member of each answer that was corrected since report `version` was issued.
+/// Returns the provider code and household member index of each answer to this verification request that was corrected since
+/// report `version` was issued.
 pub(crate) async fn corrected_since(tx: &mut Tx, request_no: &str, version: i64) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT DISTINCT q.provider, q.member FROM verification_earlier e JOIN verification_query q ON q.query_no = e.query_no \
                JOIN verification_report r ON r.request_no = q.request_no AND r.version = $2 \
@@ -27,7 +28,8 @@ pub(crate) async fn corrected_since(tx: &mut Tx, request_no: &str, version: i64)
     Ok(tx.read(sql, &[request_no.into(), version.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Stores rejected answers, and returns those that were not stored before.
+/// Stores the reasons for rejecting a provider's answers, and returns the query number and error code of each rejection not
+/// stored before. `notified_at` is 0 if the provider must still be notified.
 pub(crate) async fn insert_rejections(
     tx: &mut Tx,
     provider: &str,
@@ -51,7 +53,7 @@ pub struct Refusal {
     pub expected: String,
 }
 
-/// Returns the rejections of these queries, oldest first.
+/// Returns the reasons why answers to the queries with these `numbers` were rejected, oldest first.
 pub(crate) async fn rejections_of(store: &Store, numbers: &[&str]) -> Result<Vec<Refusal>, Error> {
     let sql = "SELECT query_no, code, pointer, expected FROM verification_refusal \
                WHERE query_no IN (SELECT value ->> 0 FROM {rows}) ORDER BY at";
@@ -67,8 +69,8 @@ pub(crate) struct PendingRejection {
     pub attempts: i64,
 }
 
-/// Returns up to `limit` due rejections of open queries, oldest first. Skips queries that have had `max_per_query`
-/// notifications.
+/// Returns up to `limit` rejections of answers to open queries that the provider must still be notified of and whose retry time
+/// has come, oldest first. Skips queries that have had `max_per_query` notifications.
 pub(crate) async fn pending_rejections(
     store: &Store,
     provider: &str,
@@ -98,7 +100,8 @@ pub(crate) struct Notification<'a> {
     pub next_at: i64,
 }
 
-/// Records notification attempts.
+/// Stores the result of each attempt to notify a provider of a rejected answer: increments the attempt count, and sets the
+/// notification or retry time.
 pub(crate) async fn record_notifications(store: &Store, attempts: &[Notification<'_>]) -> Result<(), Error> {
     let sql = "UPDATE verification_refusal SET told_at = r.told_at, next_at = r.next_at, tries = tries + 1 \
                FROM (SELECT value ->> 0 AS number, value ->> 1 AS digest, CAST(value ->> 2 AS BIGINT) AS told_at, \
@@ -109,7 +112,7 @@ pub(crate) async fn record_notifications(store: &Store, attempts: &[Notification
     store.write(sql, &[rows]).await.map(drop)
 }
 
-/// Deletes the replaced and the rejected answers of these requests.
+/// Deletes the superseded answers and the stored rejections of all queries of these verification requests.
 pub(crate) async fn delete_history(tx: &mut Tx, request_numbers: &[String]) -> Result<(), Error> {
     let args = [json_keys(request_numbers)];
     for table in ["verification_earlier", "verification_refusal"] {
@@ -155,13 +158,14 @@ fn appeal_reason(row: &Row) -> AppealReason {
     AppealReason { id: row.text(0), encrypted_reason: row.text(1) }
 }
 
-/// Returns one officer's open appeals against a provider's answers to a request.
+/// Returns the ID and encrypted reason of each undecided appeal that the officer `by` filed against a provider's answers to
+/// this verification request.
 pub(crate) async fn open_appeals_by(tx: &mut Tx, request_no: &str, provider: &str, by: &str) -> Result<Vec<AppealReason>, Error> {
     let sql = "SELECT id, reason FROM verification_appeal WHERE request_no = $1 AND provider = $2 AND asked_by = $3 AND (state || '') = 'OPEN'";
     Ok(tx.read(sql, &[request_no.into(), provider.into(), by.into()]).await?.iter().map(appeal_reason).collect())
 }
 
-/// Returns the reasons of a request's appeals, or none if the request is closed.
+/// Returns the ID and encrypted reason of each appeal on a verification request, or an empty list if the request is closed.
 pub(crate) async fn appeal_reasons(store: &Store, request_no: &str) -> Result<Vec<AppealReason>, Error> {
     let sql = "SELECT a.id, a.reason FROM verification_appeal a JOIN verification v ON v.request_no = a.request_no \
                WHERE a.request_no = $1 AND a.reason <> '' AND v.state <> 'CLOSED'";
@@ -177,7 +181,7 @@ pub(crate) struct NewAppeal<'a> {
     pub asked_by: &'a str,
 }
 
-/// Stores an open appeal.
+/// Stores a new, undecided appeal against a provider's answers to a verification request.
 pub(crate) async fn insert_appeal(tx: &mut Tx, appeal: NewAppeal<'_>) -> Result<(), Error> {
     let sql = "INSERT INTO verification_appeal (id, request_no, provider, state, reason, asked_by, decided_by, at, decided_at) \
                VALUES ($1, $2, $3, 'OPEN', $4, $5, '', $6, 0)";
@@ -202,7 +206,7 @@ pub(crate) struct OpenAppeal {
     pub last_round: i64,
 }
 
-/// Loads an appeal, if it is undecided.
+/// Loads the appeal `id` with its verification request. Returns `None` if it is unknown or already decided.
 pub(crate) async fn open_appeal(tx: &mut Tx, id: &str) -> Result<Option<OpenAppeal>, Error> {
     let sql = "SELECT a.asked_by, a.request_no, a.provider, v.state, v.authorisation, v.division, v.kinds, v.members, \
                (SELECT MAX(q.turn) FROM verification_query q WHERE q.request_no = a.request_no AND q.provider = a.provider) \
@@ -222,7 +226,7 @@ pub(crate) async fn open_appeal(tx: &mut Tx, id: &str) -> Result<Option<OpenAppe
     }))
 }
 
-/// Records the decision on an appeal.
+/// Sets the appeal `id` to `state` (approved or refused), and stores the deciding officer `by` and the current time.
 pub(crate) async fn decide_appeal(tx: &mut Tx, id: &str, state: AppealState, by: &str) -> Result<(), Error> {
     let sql = "UPDATE verification_appeal SET state = $2, decided_by = $3, decided_at = $4 WHERE id = $1";
     tx.execute(sql, &[id.into(), state.as_str().into(), by.into(), clock::millis().into()]).await.map(drop)
@@ -239,7 +243,8 @@ pub(crate) struct AppealSummary {
     pub asked_at: i64,
 }
 
-/// Lists up to `limit` appeals of one request or of all requests, undecided appeals first.
+/// Lists up to `limit` appeals of the verification request `request_no`, or of all requests if it is `None`. Undecided appeals
+/// come first, and then the newest.
 pub(crate) async fn appeals(store: &Store, request_no: Option<&str>, limit: i64) -> Result<Vec<AppealSummary>, Error> {
     let sql = "SELECT id, request_no, provider, state, asked_by, decided_by, at FROM verification_appeal \
                WHERE request_no = $1 OR $1 = '' ORDER BY CASE state WHEN 'OPEN' THEN 0 ELSE 1 END, at DESC LIMIT $2";

@@ -92,7 +92,7 @@ states! {
     }
 }
 
-/// Builds the JSON parameter for a `{rows}` placeholder.
+/// Packs `rows` into one JSON array parameter, which an SQL statement reads as a table through its `{rows}` placeholder.
 fn json_rows(rows: impl IntoIterator<Item = Value>) -> Arg {
     Arg::from(&rows.into_iter().collect::<Value>())
 }

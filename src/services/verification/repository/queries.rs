@@ -25,7 +25,8 @@ pub(crate) struct NewQuery<'a> {
     pub due_at: i64,
 }
 
-/// Stores queries. `round` is the appeal round. For the original queries it is 0 and `as_of` is empty.
+/// Stores new asset queries of a verification request, ignoring query numbers that already exist. `round` is the appeal round
+/// and `as_of` its reference date. For the original queries, `round` is 0 and `as_of` is empty.
 pub(crate) async fn insert(
     tx: &mut Tx,
     request_no: &str,
@@ -66,7 +67,8 @@ pub(crate) struct SendableQuery {
     pub request: RequestScope,
 }
 
-/// Loads the selected queries, ordered by number.
+/// Loads a provider's asset queries that match `selection`, each with the details of its verification request, ordered by query
+/// number.
 pub(crate) async fn sendable(store: &Store, provider: &str, selection: Selection<'_>) -> Result<Vec<SendableQuery>, Error> {
     let (condition, args): (_, Vec<Arg>) = match selection {
         // New queries first, in index order, so that only this page is read however long the backlog is.
@@ -111,7 +113,7 @@ pub(crate) async fn sendable(store: &Store, provider: &str, selection: Selection
     Ok(store.read(&sql, &args).await?.into_iter().map(query).collect())
 }
 
-/// Postpones the next attempt of these queries.
+/// Postpones the next send attempt of the queries with these `numbers` to `until` (Unix milliseconds).
 pub(crate) async fn postpone(store: &Store, numbers: &[String], until: i64) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET next_at = $2 WHERE query_no IN (SELECT value ->> 0 FROM {rows})";
     store.write(sql, &[Arg::rows(numbers), until.into()]).await.map(drop)
@@ -123,7 +125,8 @@ pub(crate) struct Outgoing<'a> {
     pub delivery_id: &'a str,
 }
 
-/// Marks queries as sent, and returns the numbers of those that were still open.
+/// Marks asset queries as sent at `now`, counts the attempt and stores their delivery IDs. Returns the query numbers that were
+/// updated, which excludes queries that are already acknowledged or ended.
 pub(crate) async fn mark_sent(tx: &mut Tx, queries: &[Outgoing<'_>], now: i64) -> Result<BTreeSet<String>, Error> {
     let sql = "UPDATE verification_query SET state = 'SENT', attempts = attempts + 1, sent_at = $2, next_at = $2, \
                delivery_id = r.delivery FROM (SELECT value ->> 0 AS number, value ->> 1 AS delivery FROM {rows}) AS r \
@@ -148,7 +151,8 @@ pub(crate) struct CallResult {
     pub next_at: i64,
 }
 
-/// Stores the results of calls on the queries that are still unacknowledged.
+/// Stores the new state, error code and retry time from provider calls that brought no answer. Only queries that are still
+/// unacknowledged are updated.
 pub(crate) async fn record_calls(store: &Store, results: &[CallResult]) -> Result<(), Error> {
     // Keep the error code of a rejected answer across a reminder. Otherwise the report would say that the provider never
     // answered.
@@ -164,7 +168,8 @@ pub(crate) async fn record_calls(store: &Store, results: &[CallResult]) -> Resul
     store.write(sql, &[rows, BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()]).await.map(drop)
 }
 
-/// Cancels a request's queries that are unsent or still in a mailbox, and returns their number.
+/// Cancels, with the error `code`, a verification request's queries that are unacknowledged or still in the provider's mailbox.
+/// Returns how many were cancelled.
 pub(crate) async fn cancel_undisclosed(tx: &mut Tx, request_no: &str, code: Code) -> Result<u64, Error> {
     // A query may have reached its mailbox just before a crash.
     let sql = "UPDATE verification_query SET state = 'ACKED' WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT') \
@@ -176,10 +181,10 @@ pub(crate) async fn cancel_undisclosed(tx: &mut Tx, request_no: &str, code: Code
     tx.execute(sql, &[request_no.into(), code.to_string().into()]).await
 }
 
-/// Ends overdue queries and returns their number.
+/// Marks open asset queries whose deadline has passed as `EXPIRED`, and returns how many ended.
 ///
-/// A query whose answers were rejected becomes `FAILED`. A query that was never sent, or whose only file was never uploaded,
-/// gets the code [`NOT_SENT`], so that the provider is not blamed.
+/// A query whose answers were rejected becomes `FAILED` instead. A query that was never sent, or whose only file was never
+/// uploaded, gets the code [`NOT_SENT`], so that the provider is not blamed.
 pub(crate) async fn expire(store: &Store, now: i64) -> Result<u64, Error> {
     let sql = "UPDATE verification_query SET state = CASE WHEN fault IN ($2, $3) THEN 'FAILED' ELSE 'EXPIRED' END, \
                fault = CASE WHEN fault = '' AND (attempts = 0 OR attempts = 1 AND state = 'SENT' AND EXISTS \
@@ -198,7 +203,8 @@ pub(crate) struct MailboxQuery {
     pub division: String,
 }
 
-/// Returns the overdue queries without an error code that are still in a mailbox.
+/// Returns the asset queries that are past their deadline, have no error code, and still wait in the mailbox that their
+/// provider polls.
 pub(crate) async fn overdue_in_mailbox(store: &Store, now: i64) -> Result<Vec<MailboxQuery>, Error> {
     let sql = "SELECT q.query_no, q.provider, v.division FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
                WHERE q.state = 'ACKED' AND q.due_at <= $1 AND q.fault = '' \
@@ -207,7 +213,7 @@ pub(crate) async fn overdue_in_mailbox(store: &Store, now: i64) -> Result<Vec<Ma
     Ok(store.read(sql, &[now.into()]).await?.iter().map(query).collect())
 }
 
-/// Stores an error code on those of these queries that are acknowledged.
+/// Stores the error `code` on each query in `numbers` that is in the state `ACKED`.
 pub(crate) async fn flag_acknowledged(store: &Store, numbers: &[&str], code: Code) -> Result<(), Error> {
     let sql =
         "UPDATE verification_query SET fault = $2 WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'ACKED'";
@@ -242,14 +248,15 @@ pub(crate) async fn unanswered(
     Ok(store.read(sql, &args).await?.iter().map(query).collect())
 }
 
-/// Returns the number of a provider's unanswered query that has `id` as its number or delivery ID.
+/// Looks up a provider's unanswered, unexpired query by `id`, which is a query number or a delivery ID. Returns its query
+/// number, or `None` if there is no match.
 pub(crate) async fn find_unanswered(store: &Store, provider: &str, id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT query_no FROM verification_query WHERE provider = $1 AND state IN ('SENT', 'ACKED') AND due_at > $3 \
                AND (query_no = $2 OR delivery_id = $2 AND delivery_id <> '')";
     Ok(store.read(sql, &[provider.into(), id.into(), clock::millis().into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Schedules an unanswered query for another call.
+/// Schedules a sent but unanswered query to be sent again at once through the provider's API.
 pub(crate) async fn resend_by_call(tx: &mut Tx, number: &str) -> Result<(), Error> {
     reschedule(tx, number, &format!("state = 'SENT', next_at = {IMMEDIATELY}")).await
 }
@@ -264,8 +271,8 @@ async fn reschedule(tx: &mut Tx, number: &str, update: &str) -> Result<(), Error
     tx.execute(&sql, &[number.into()]).await.map(drop)
 }
 
-/// Makes a request's open queries due at once, and returns their number. A query that the provider already has is sent again
-/// only if it was sent before `sent_before`.
+/// Schedules a verification request's open queries for immediate sending, and returns how many are open. A query that the
+/// provider already has is sent again only if it was sent before `sent_before`.
 pub(crate) async fn remind_request(tx: &mut Tx, request_no: &str, sent_before: i64, now: i64) -> Result<u64, Error> {
     // Reset the state, because passes skip queries that a provider has already received by call or file.
     let sql = "UPDATE verification_query SET state = CASE WHEN file = '' THEN 'SENT' ELSE 'CREATED' END, file = '', \
@@ -277,35 +284,38 @@ pub(crate) async fn remind_request(tx: &mut Tx, request_no: &str, sent_before: i
     tx.execute(sql, &[request_no.into(), IMMEDIATELY.into()]).await
 }
 
-/// Returns up to `limit` of a provider's sent queries that are scheduled for another attempt.
+/// Returns the query numbers of up to `limit` of a provider's sent, unacknowledged queries that have a retry time, earliest
+/// first.
 pub(crate) async fn scheduled_for_retry(store: &Store, provider: &str, limit: i64) -> Result<Vec<String>, Error> {
     let sql = "SELECT query_no FROM verification_query WHERE state = 'SENT' AND provider = $1 AND next_at > $3 \
                ORDER BY next_at LIMIT $2";
     Ok(store.read(sql, &[provider.into(), limit.into(), UNSCHEDULED.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Unschedules these sent queries. Those that are not in a file wait for the next one.
+/// Clears the retry time of the sent queries in `numbers`, after their bank switched from API calls to files. Queries that are
+/// not in a request file are requeued for the next file.
 pub(crate) async fn move_to_files(store: &Store, numbers: &[String]) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET state = CASE file WHEN '' THEN 'CREATED' ELSE state END, next_at = $2 \
                WHERE query_no IN (SELECT value ->> 0 FROM {rows}) AND (state || '') = 'SENT'";
     store.write(sql, &[Arg::rows(numbers), UNSCHEDULED.into()]).await.map(drop)
 }
 
-/// Stores an error code on these unsent queries, and postpones them.
+/// Stores the error `code` on the unsent queries in `numbers`, and postpones their next attempt to `until` (Unix milliseconds).
 pub(crate) async fn postpone_unsent(store: &Store, numbers: &[&str], code: Code, until: i64) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET fault = $2, next_at = $3 \
                WHERE (state || '') = 'CREATED' AND query_no IN (SELECT value ->> 0 FROM {rows})";
     store.write(sql, &[json_keys(numbers), code.to_string().into(), until.into()]).await.map(drop)
 }
 
-/// Ends these unsent queries with an error code.
+/// Marks the unsent queries in `numbers` as `FAILED` with the error `code`.
 pub(crate) async fn fail_unsent(store: &Store, numbers: &[&str], code: Code) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET state = 'FAILED', fault = $2 \
                WHERE (state || '') = 'CREATED' AND query_no IN (SELECT value ->> 0 FROM {rows})";
     store.write(sql, &[json_keys(numbers), code.to_string().into()]).await.map(drop)
 }
 
-/// Assigns those of these queries that are still unsent to a request file, and returns their number.
+/// Assigns the queries in `numbers` that are still unsent to the request file `file`, and marks them as sent. Returns how many
+/// were assigned.
 pub(crate) async fn assign_to_file(tx: &mut Tx, numbers: &[&str], file: &str, now: i64) -> Result<u64, Error> {
     // Combine both columns in one condition. With two, PostgreSQL estimates a single row and compares every waiting query
     // with the whole file.
@@ -314,7 +324,8 @@ pub(crate) async fn assign_to_file(tx: &mut Tx, numbers: &[&str], file: &str, no
     tx.execute(sql, &[json_keys(numbers), file.into(), now.into()]).await
 }
 
-/// Takes queries out of a request file and undoes their attempt.
+/// Takes the queries in `numbers` out of the request file `file`, marks them as unsent again, and decrements their attempt
+/// count.
 pub(crate) async fn remove_from_file(store: &Store, numbers: &[&str], file: &str) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $3, attempts = attempts - 1, \
                sent_at = CASE attempts WHEN 1 THEN 0 ELSE sent_at END \
@@ -329,7 +340,8 @@ pub(crate) async fn clear_send_errors(store: &Store, file: &str) -> Result<(), E
     store.write(sql, &[file.into(), BAD_ANSWER.to_string().into(), WRONG_SUBJECT.to_string().into()]).await.map(drop)
 }
 
-/// Requeues the unanswered queries of these files that have been sent only once, and returns their number.
+/// Requeues for a new request file the unanswered, unexpired queries in `files` that have been sent only once. Returns how many
+/// were requeued.
 pub(crate) async fn requeue_from_files(tx: &mut Tx, provider: &str, files: &[String], now: i64) -> Result<u64, Error> {
     let sql = "UPDATE verification_query SET state = 'CREATED', file = '', next_at = $4, \
                acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END WHERE provider = $2 AND state IN ('SENT', 'ACKED') \
@@ -351,7 +363,8 @@ pub(crate) async fn unacknowledge_file(store: &Store, provider: &str, file: &str
     store.write(sql, &[provider.into(), file.into()]).await.map(drop)
 }
 
-/// Ends the queries that a rejected file sent for the first time, and returns the number of changed queries.
+/// Marks the open queries of a request file that the bank rejected as `REFUSED` with the error `code`. Queries sent before
+/// count as acknowledged instead. Returns how many queries changed.
 pub(crate) async fn refuse_file(store: &Store, provider: &str, file: &str, code: Code) -> Result<u64, Error> {
     // Skip a file that has been answered since, because the rejection refers to an earlier, damaged copy. A bank that
     // rejects a reminder already has the query, like an API that returns 409.
@@ -375,7 +388,8 @@ pub(crate) struct QueriedMember {
     pub encrypted_members: String,
 }
 
-/// Returns the queried member of each of these queries to this provider.
+/// For each of the provider's queries in `numbers`, returns the encrypted household members of its request and the index of the
+/// member that the query is about.
 pub(crate) async fn queried_members(store: &Store, provider: &str, numbers: &[&str]) -> Result<Vec<QueriedMember>, Error> {
     let sql = "SELECT q.query_no, q.member, v.members FROM verification_query q JOIN verification v ON v.request_no = q.request_no \
                WHERE (q.provider || '') = $2 AND q.query_no IN (SELECT value ->> 0 FROM {rows})";
@@ -400,7 +414,8 @@ pub(crate) struct AnswerTarget {
     pub has_fault: bool,
 }
 
-/// Loads those of these queries that belong to the provider.
+/// Loads the state, current answer and request details of the queries in `numbers`, for validating incoming answers. Omits
+/// unknown numbers and queries to other providers.
 pub(crate) async fn answer_targets(tx: &mut Tx, provider: &str, numbers: &[&str]) -> Result<Vec<AnswerTarget>, Error> {
     // A query withdrawn from a mailbox may have been fetched while the authorisation was valid, so it accepts an answer. A
     // query that ended unacknowledged before a revocation accepts none, although it keeps its stored state, which a report
@@ -436,7 +451,8 @@ pub(crate) struct NewAnswer {
     pub replaces: String,
 }
 
-/// Stores new and corrected answers. Returns how many queries were neither answered nor cancelled concurrently.
+/// Stores new and corrected answers on their queries, and returns how many queries were updated. A query that was answered or
+/// cancelled concurrently is skipped.
 pub(crate) async fn store_answers(tx: &mut Tx, answers: &[NewAnswer], now: i64) -> Result<u64, Error> {
     let sql = "UPDATE verification_query SET state = 'ANSWERED', outcome = r.outcome, answer = r.sealed, fault = '', answered_at = $2 \
                FROM (SELECT value ->> 0 AS number, value ->> 1 AS outcome, value ->> 2 AS sealed, value ->> 3 AS earlier FROM {rows}) AS r \
@@ -446,7 +462,8 @@ pub(crate) async fn store_answers(tx: &mut Tx, answers: &[NewAnswer], now: i64) 
     tx.execute(sql, &[rows, now.into()]).await
 }
 
-/// Replaces answers with repeats that have the same content and a later time.
+/// Overwrites stored answers with the provider's resent copies, which have the same content and a later answer time. Skips
+/// answers that changed concurrently.
 pub(crate) async fn store_repeats(tx: &mut Tx, answers: &[NewAnswer]) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET answer = r.sealed \
                FROM (SELECT value ->> 0 AS number, value ->> 1 AS sealed, value ->> 2 AS earlier FROM {rows}) AS r \
@@ -471,12 +488,14 @@ pub(crate) struct NewRejection<'a> {
     pub expected: &'a str,
 }
 
-/// Builds the `{rows}` parameter for rejected answers.
+/// Builds the JSON parameter for an SQL `{rows}` placeholder, with one row per rejected answer: query number, digest, error
+/// code, JSON pointer and expected value.
 pub(super) fn rejection_rows(rejections: &[NewRejection<'_>]) -> Arg {
     json_rows(rejections.iter().map(|one| json!([one.number, one.digest, one.code, one.pointer, one.expected])))
 }
 
-/// Stores the error codes of rejected answers on unanswered queries, which then count as acknowledged.
+/// Stores each rejected answer's error code on its query, unless the query is answered or cancelled. An unacknowledged query
+/// becomes acknowledged, since the provider has replied.
 pub(crate) async fn flag_unanswered(tx: &mut Tx, rejections: &[NewRejection<'_>]) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET fault = r.code, \
                state = CASE WHEN verification_query.state IN ('CREATED', 'SENT') THEN 'ACKED' ELSE verification_query.state END \
@@ -500,7 +519,7 @@ pub(crate) async fn flag_answered(tx: &mut Tx, faults: &[&QueryFault]) -> Result
     tx.execute(sql, &[json_rows(faults.iter().map(|fault| json!([fault.number, fault.code])))]).await.map(drop)
 }
 
-/// Erases the answers of these requests.
+/// Erases the providers' stored answers from all queries of these verification requests. The queries themselves stay.
 pub(crate) async fn erase_answers(tx: &mut Tx, request_numbers: &[String]) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET answer = '' WHERE request_no IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[json_keys(request_numbers)]).await.map(drop)
@@ -510,7 +529,7 @@ pub(crate) async fn erase_answers(tx: &mut Tx, request_numbers: &[String]) -> Re
 pub(crate) struct ReportedQuery {
     pub provider: String,
     pub member: i64,
-    /// The stored word, which the report shows.
+    /// The query's state as stored, such as `ANSWERED`, which the report shows.
     pub state: String,
     pub encrypted_answer: String,
     pub fault: String,
@@ -538,7 +557,8 @@ pub(crate) async fn of_request(tx: &mut Tx, request_no: &str) -> Result<Vec<Repo
     Ok(tx.read(sql, &[request_no.into()]).await?.iter().map(query).collect())
 }
 
-/// Returns the provider and member of each answer that remains in force although a correction was rejected.
+/// Returns the provider code and household member index of each answer to this verification request that still counts although
+/// the provider's correction of it was rejected.
 pub(crate) async fn with_rejected_correction(store: &Store, request_no: &str) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT q.provider, q.member FROM verification_query q WHERE q.request_no = $1 AND (q.state || '') = 'ANSWERED' \
                AND q.fault <> '' AND NOT EXISTS (SELECT 1 FROM verification_query n WHERE n.request_no = q.request_no \
@@ -555,7 +575,8 @@ pub(crate) struct QueryCount {
     pub queries: i64,
 }
 
-/// Counts a request's queries. After an appeal, only the provider's newest round counts.
+/// Counts a verification request's queries by provider, state and error code. After an appeal, only the provider's newest round
+/// of queries counts.
 pub(crate) async fn counts(store: &Store, request_no: &str) -> Result<Vec<QueryCount>, Error> {
     let sql = "SELECT q.provider, q.state, q.fault, COUNT(*) FROM verification_query q WHERE q.request_no = $1 AND q.turn = \
                (SELECT MAX(n.turn) FROM verification_query n WHERE n.request_no = q.request_no AND n.provider = q.provider) \
@@ -576,7 +597,8 @@ pub(crate) async fn any_without_delivery_id(store: &Store) -> Result<bool, Error
     Ok(!store.read(sql, &[]).await?.is_empty())
 }
 
-/// Copies missing delivery IDs from a partner's mailbox. `entries` are query numbers with their cursors.
+/// Fills in missing delivery IDs of asset queries from a partner's mailbox. `entries` pairs each query number with the cursor
+/// of its mailbox entry.
 pub(crate) async fn fill_delivery_ids(store: &Store, partner: &str, entries: &[(String, i64)]) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET delivery_id = m.delivery_id \
                FROM (SELECT value ->> 0 AS number, CAST(value ->> 1 AS BIGINT) AS place FROM {rows}) AS r, mailbox m \

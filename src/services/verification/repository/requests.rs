@@ -19,7 +19,8 @@ pub(crate) struct AuthorisationRecord {
     pub is_revoked: bool,
 }
 
-/// Stores an authorisation as unrevoked. Returns false if its number is taken.
+/// Stores a household's authorisation (its consent to asset verification) as unrevoked. Returns false, without a change, if its
+/// number is taken.
 pub(crate) async fn insert_authorisation(tx: &mut Tx, record: AuthorisationRecord) -> Result<bool, Error> {
     let sql = "INSERT INTO authorisation (no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at, reason, at) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, 0, '', $8) ON CONFLICT DO NOTHING";
@@ -39,7 +40,7 @@ pub(crate) async fn insert_authorisation(tx: &mut Tx, record: AuthorisationRecor
 const AUTHORISATION: &str =
     "SELECT no, division, signed_at, valid_to, scope, image_sha256, members, revoked_at FROM authorisation WHERE no = $1";
 
-/// Loads an authorisation by number.
+/// Loads the household authorisation with the number `no`, even if it is revoked. Returns `None` if there is none.
 pub(crate) async fn authorisation(store: &Store, no: &str) -> Result<Option<AuthorisationRecord>, Error> {
     Ok(store.read(AUTHORISATION, &[no.into()]).await?.first().map(authorisation_record))
 }
@@ -68,20 +69,21 @@ pub(crate) async fn revoke_authorisation(tx: &mut Tx, no: &str, reason: &str) ->
     Ok(tx.execute(sql, &[no.into(), clock::millis().into(), reason.into()]).await? == 1)
 }
 
-/// Returns whether a request's authorisation is neither revoked nor expired today.
+/// Returns whether the household authorisation of this verification request exists and is neither revoked nor expired today.
 pub(crate) async fn is_authorised(tx: &mut Tx, request_no: &str) -> Result<bool, Error> {
     let sql = "SELECT a.no FROM verification v JOIN authorisation a ON a.no = v.authorisation \
                WHERE v.request_no = $1 AND a.revoked_at = 0 AND a.valid_to >= $2";
     Ok(!tx.read(sql, &[request_no.into(), clock::iso_date(clock::today()).into()]).await?.is_empty())
 }
 
-/// Returns the day on which a request's authorisation was signed.
+/// Returns the date (`yyyy-mm-dd`) on which the household signed the authorisation of this verification request, or `None` if
+/// the request or authorisation is unknown.
 pub(crate) async fn signing_day(store: &Store, request_no: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT a.signed_at FROM verification v JOIN authorisation a ON a.no = v.authorisation WHERE v.request_no = $1";
     Ok(store.read(sql, &[request_no.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Returns the numbers of the open requests under an authorisation.
+/// Returns the request numbers of the open verification requests that rely on the household authorisation with this number.
 pub(crate) async fn open_under(tx: &mut Tx, authorisation: &str) -> Result<Vec<String>, Error> {
     let sql = "SELECT request_no FROM verification WHERE state = 'OPEN' AND authorisation = $1";
     Ok(tx.read(sql, &[authorisation.into()]).await?.iter().map(|row| row.text(0)).collect())
@@ -97,7 +99,8 @@ pub(crate) struct RequestScope {
     pub encrypted_members: String,
 }
 
-/// Returns the open requests that have undisclosed queries, although their authorisation is missing, revoked or expired.
+/// Returns the open verification requests whose household authorisation is missing, revoked or expired, and that still have
+/// queries that are unacknowledged or waiting in a provider's mailbox.
 pub(crate) async fn no_longer_authorised(store: &Store) -> Result<Vec<RequestScope>, Error> {
     let sql = "SELECT v.request_no, v.authorisation, v.division, v.kinds, v.members FROM verification v \
                LEFT JOIN authorisation a ON a.no = v.authorisation \
@@ -114,7 +117,7 @@ pub(crate) async fn no_longer_authorised(store: &Store) -> Result<Vec<RequestSco
     Ok(store.read(sql, &[clock::iso_date(clock::today()).into()]).await?.iter().map(scope).collect())
 }
 
-/// Returns whether a request has this number.
+/// Returns whether a verification request with this number is stored, in any state.
 pub(crate) async fn exists(store: &Store, request_no: &str) -> Result<bool, Error> {
     Ok(!store.read("SELECT state FROM verification WHERE request_no = $1", &[request_no.into()]).await?.is_empty())
 }
@@ -129,7 +132,8 @@ pub(crate) struct ExistingRequest {
 
 const EXISTING: &str = "SELECT state, asked_by, kinds FROM verification WHERE request_no = $1";
 
-/// Loads the request that already has this number.
+/// Loads the state, submitter and content hash of the verification request with this number, for detecting a resubmission.
+/// Returns `None` if the number is unused.
 pub(crate) async fn existing(store: &Store, request_no: &str) -> Result<Option<ExistingRequest>, Error> {
     Ok(store.read(EXISTING, &[request_no.into()]).await?.first().map(existing_request))
 }
@@ -154,7 +158,8 @@ pub(crate) struct NewRequest<'a> {
     pub state: RequestState,
 }
 
-/// Stores a request, replacing a rejected one with its number. Returns false if an accepted request has the number.
+/// Stores a verification request, replacing a rejected request with the same number. Returns false, without a change, if an
+/// accepted request has the number.
 pub(crate) async fn insert(tx: &mut Tx, request: NewRequest<'_>) -> Result<bool, Error> {
     let sql = "INSERT INTO verification (request_no, authorisation, purpose, division, operator, asked_by, as_of, kinds, members, declared, state, version, at) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, 0, $12) \
@@ -178,28 +183,30 @@ pub(crate) async fn insert(tx: &mut Tx, request: NewRequest<'_>) -> Result<bool,
     Ok(tx.execute(sql, &args).await? == 1)
 }
 
-/// Reopens those of these requests that have a report. Returns whether any of the requests is closed.
+/// Sets the verification requests in `request_numbers` that are `REPORTED` back to `OPEN`, so that a new report includes a late
+/// answer. Returns true if any of the requests is already closed.
 pub(crate) async fn reopen_for_late_answers(tx: &mut Tx, request_numbers: &[String]) -> Result<bool, Error> {
     let sql = "UPDATE verification SET state = CASE state WHEN 'REPORTED' THEN 'OPEN' ELSE state END \
                WHERE (state || '') IN ('REPORTED', 'CLOSED') AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING state";
     Ok(tx.read(sql, &[json_keys(request_numbers)]).await?.iter().any(|row| row.str(0) == RequestState::Closed.as_str()))
 }
 
-/// Reopens those of these requests that have a report, and makes their next report due.
+/// Reopens the unclosed verification requests in `request_numbers` that have a report, and flags them for a new report because
+/// a provider corrected an answer.
 pub(crate) async fn reopen_for_corrections(tx: &mut Tx, request_numbers: &[String]) -> Result<(), Error> {
     let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE COALESCE(version > 0 AND state IN ('OPEN', 'REPORTED'), FALSE) \
                AND request_no IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[json_keys(request_numbers)]).await.map(drop)
 }
 
-/// Reopens a request after an approved appeal.
+/// Reopens a verification request after an approved appeal, and flags it for a new report.
 pub(crate) async fn reopen_for_appeal(tx: &mut Tx, request_no: &str) -> Result<(), Error> {
     let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE request_no = $1";
     tx.execute(sql, &[request_no.into()]).await.map(drop)
 }
 
-/// Returns the number and current report version of each request whose queries have all ended and whose answers are not in
-/// a report yet.
+/// Returns the number and current report version (0 if none) of each open verification request whose queries have all ended and
+/// whose answers are not in a report yet.
 pub(crate) async fn due_for_report(store: &Store) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT v.request_no, v.version FROM verification v WHERE v.state = 'OPEN' \
                AND NOT EXISTS (SELECT 1 FROM verification_query q WHERE q.request_no = v.request_no \
@@ -209,7 +216,8 @@ pub(crate) async fn due_for_report(store: &Store) -> Result<Vec<(String, i64)>, 
     Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Moves a request from report version `current` to `next`. Returns false if it has another version.
+/// Sets a verification request's report version from `current` to `next`, and marks it as `REPORTED`. Returns false, without a
+/// change, if its version is not `current`.
 pub(crate) async fn advance_version(tx: &mut Tx, request_no: &str, current: i64, next: i64) -> Result<bool, Error> {
     let sql = "UPDATE verification SET version = $3, state = 'REPORTED', appealed = 0 WHERE request_no = $1 AND version = $2";
     Ok(tx.execute(sql, &[request_no.into(), current.into(), next.into()]).await? == 1)
@@ -224,7 +232,8 @@ pub(crate) struct RequestDetails {
     pub kinds: String,
 }
 
-/// Loads the details of a request.
+/// Loads the members, declaration, data kinds and reference date from which a verification request's report is built. Returns
+/// `None` if no request has this number.
 pub(crate) async fn details(tx: &mut Tx, request_no: &str) -> Result<Option<RequestDetails>, Error> {
     let sql = "SELECT as_of, members, declared, division, kinds FROM verification WHERE request_no = $1";
     Ok(tx.read(sql, &[request_no.into()]).await?.first().map(|row| RequestDetails {
@@ -244,7 +253,8 @@ pub(crate) struct RequestSummary {
     pub asked_by: String,
 }
 
-/// Loads the summary of a request.
+/// Loads a verification request's state, report version, purpose, division and submitter. Returns `None` if no request has this
+/// number.
 pub(crate) async fn summary(store: &Store, request_no: &str) -> Result<Option<RequestSummary>, Error> {
     let sql = "SELECT state, version, at, purpose, division, asked_by FROM verification WHERE request_no = $1";
     Ok(store.read(sql, &[request_no.into()]).await?.first().map(|row| RequestSummary {
@@ -256,7 +266,8 @@ pub(crate) async fn summary(store: &Store, request_no: &str) -> Result<Option<Re
     }))
 }
 
-/// Returns up to 500 reported requests whose newest report was issued before `cutoff`.
+/// Returns the numbers of up to 500 `REPORTED` verification requests whose newest report was issued before `cutoff` (Unix
+/// milliseconds), oldest first.
 pub(crate) async fn reported_before(store: &Store, cutoff: i64) -> Result<Vec<String>, Error> {
     // A request is older than its report, so recent requests need not be read.
     let sql = "SELECT v.request_no FROM verification v WHERE v.state = 'REPORTED' AND v.at < $1 \
@@ -265,8 +276,8 @@ pub(crate) async fn reported_before(store: &Store, cutoff: i64) -> Result<Vec<St
     Ok(store.read(sql, &[cutoff.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Closes requests and erases their members and declarations. Returns the numbers of the closed ones. A request whose report
-/// is being reissued is open, and is skipped.
+/// Closes these verification requests and erases their household members and declarations. Returns the request numbers that
+/// were closed. A request whose report is being reissued is open, and is skipped.
 pub(crate) async fn close(tx: &mut Tx, request_numbers: &[String]) -> Result<Vec<String>, Error> {
     let sql = "UPDATE verification SET state = 'CLOSED', members = '', declared = '' WHERE (state || '') = 'REPORTED' \
                AND request_no IN (SELECT value ->> 0 FROM {rows}) RETURNING request_no";
@@ -284,7 +295,7 @@ pub(crate) struct NewReport<'a> {
     pub encrypted_body: String,
 }
 
-/// Stores a report.
+/// Stores one version of an asset verification report, with the current time as its issue time.
 pub(crate) async fn insert_report(tx: &mut Tx, report: NewReport<'_>) -> Result<(), Error> {
     let sql = "INSERT INTO verification_report (request_no, version, report_no, result, answered, body, at) VALUES ($1, $2, $3, $4, $5, $6, $7)";
     let args: [Arg; 7] = [
@@ -307,7 +318,8 @@ pub(crate) struct StoredReport {
     pub replaced_by: Option<String>,
 }
 
-/// Loads one version of a request's report, by default the newest.
+/// Loads one version of a verification request's report, or the newest if `version` is `None`. Returns `None` if there is no
+/// such report.
 pub(crate) async fn report(store: &Store, request_no: &str, version: Option<i64>) -> Result<Option<StoredReport>, Error> {
     let sql = "SELECT r.version, r.body, (SELECT n.report_no FROM verification_report n \
                WHERE n.request_no = r.request_no AND n.version > r.version ORDER BY n.version LIMIT 1) FROM verification_report r \
@@ -383,7 +395,7 @@ pub struct PartnerRequest {
     pub at: i64,
 }
 
-/// Lists a page of a partner's requests.
+/// Lists one page of the verification requests that a partner submitted, newest first.
 pub async fn list_of_partner(store: &Store, page: &PartnerRequestPage<'_>) -> Result<Vec<PartnerRequest>, Error> {
     let mut args: Vec<Arg> =
         vec![page.partner.into(), page.after_at.into(), page.after_number.into(), page.from.into(), page.limit.into()];
@@ -405,7 +417,8 @@ const PENDING_STATES: &str = "('CREATED', 'SENT', 'ACKED')";
 const NEWEST: &str =
     "q.turn = (SELECT MAX(n.turn) FROM verification_query n WHERE n.request_no = q.request_no AND n.provider = q.provider)";
 
-/// Counts the providers that still owe an answer, overdue or not, to any open request of a division.
+/// Counts the providers that still owe an answer, overdue or not, to any open verification request whose division code starts
+/// with `division`. An empty `division` matches all.
 ///
 /// # Errors
 /// The database failed.
@@ -428,7 +441,8 @@ pub struct QueryProgress {
     pub is_unfetched: bool,
 }
 
-/// Loads each provider's latest round of queries for a request.
+/// Loads the progress of a verification request's queries. For a provider that was queried again after an appeal, only the
+/// newest round of queries is included.
 ///
 /// # Errors
 /// The database failed.
@@ -465,7 +479,9 @@ pub struct ListedRequest {
     pub overdue: i64,
 }
 
-/// Loads a `range` of a division's requests. A query that the hub never sent is not overdue.
+/// Lists the verification requests whose division code starts with `division`, with counts of all, answered and overdue
+/// queries. `range` selects the page, in an order that puts open requests first. A query that the hub never sent is not
+/// overdue.
 ///
 /// # Errors
 /// The database failed.
@@ -512,7 +528,7 @@ fn list_sql(division: &str, range: &Range<usize>) -> String {
     )
 }
 
-/// Counts a division's requests, up to `limit`.
+/// Counts the verification requests from `division` and the areas below it. Stops counting at `limit`.
 ///
 /// # Errors
 /// The database failed.
@@ -524,7 +540,7 @@ pub async fn count_in_division(store: &Store, division: &str, limit: usize) -> R
     Ok(rows.first().map_or(0, |row| usize::try_from(row.int(0)).unwrap_or_default()))
 }
 
-/// Counts the open requests by division.
+/// Counts the open verification requests by the code of the requesting division.
 ///
 /// # Errors
 /// The database failed.
@@ -544,7 +560,8 @@ pub struct RequestOverview {
     pub state: String,
 }
 
-/// Loads the summary of a request.
+/// Loads a verification request's division, encrypted members, submission time, reference date and state. Returns `None` if no
+/// request has this number.
 ///
 /// # Errors
 /// The database failed.
@@ -566,8 +583,8 @@ pub struct RequestDivision {
     pub division: String,
 }
 
-/// Finds requests by their own number, a query number or a report number. `report_request` is the request that `number`
-/// belongs to if it is a report number.
+/// Finds the verification requests for which `number` is the request number, a query number or a report number.
+/// `report_request` is the request that `number` belongs to if it is a report number.
 ///
 /// # Errors
 /// The database failed.
@@ -586,7 +603,7 @@ pub struct ProviderQueryCount {
     pub count: i64,
 }
 
-/// Counts the queries sent from `from` until before `to`, by provider and state.
+/// Counts the asset queries last sent from `from` until before `to` (Unix milliseconds), by provider and state.
 ///
 /// # Errors
 /// The database failed.

@@ -105,8 +105,8 @@ impl Request {
         Ok(())
     }
 
-    /// Returns whether a requested kind is declared only under a misspelt name, which would count as undeclared. Unrelated
-    /// names, such as cash or cattle, are ignored.
+    /// Returns whether the household declared a requested asset kind only under a misspelt name, which would count as
+    /// undeclared. Unrelated names, such as cash or cattle, are ignored.
     fn declares_misspelt(&self) -> bool {
         let Some(list) = CodeLists::embedded().get("query_kind") else { return false };
         let is_something = |amount: &str| money::yuan(amount).is_ok_and(|yuan| yuan != "0.00");
@@ -132,8 +132,8 @@ impl Request {
             .collect()
     }
 
-    /// Returns whether deduplication dropped a person who is a separate member of the authorisation. The second name under
-    /// that ID number is then not a former name.
+    /// Returns whether the deduplicated list `subjects` lacks a requested person whom the authorisation lists as a separate
+    /// household member. Two names under one ID number are then two persons, and not a former name.
     pub(super) fn loses_member(&self, stored: &StoredAuthorisation, subjects: &[Subject]) -> bool {
         stored.authorisation.members.iter().any(|signed| {
             let is_among = |list: &[Subject]| list.iter().any(|one| one.is(&signed.name, &signed.id_type, &signed.id_number));

@@ -22,7 +22,8 @@ pub(crate) fn keyed_id(keys: &Keys, parts: &[&str]) -> String {
     unlike_numbers(&Mac::new(&keys.derive("verification-numbers")).of(&framed(&[], parts))[..12])
 }
 
-/// Returns the number of the query about one person to one provider. It is the same whenever the request is resubmitted.
+/// Derives the query number for asking `provider` about `subject` in one verification request. It is a keyed hash, so it is the
+/// same whenever the request is resubmitted.
 pub fn query_no(keys: &Keys, request_no: &str, subject: &Subject, provider: &str) -> String {
     format!("Q-{}", keyed_id(keys, &["query", request_no, &subject.id_type, &subject.id_number, provider]))
 }
@@ -38,13 +39,13 @@ pub(super) fn content_hash(keys: &Keys, request: &Request) -> String {
     keyed_id(keys, &["content", &json!(request).to_string()])
 }
 
-/// Returns the unkeyed content hash that data format 1 used.
+/// Returns the unkeyed hash of a request's content that storage format 1 used, for recognizing requests stored in that format.
 pub(super) fn format_1_content_hash(request: &Request) -> String {
     public_id(&[&json!(request).to_string()])
 }
 
-/// Returns a request's own number, or a number derived from its content. A request numbered by data format 1 keeps that
-/// number.
+/// Returns the number for a submitted verification request: its `request_no` if set, or else `HD-` and a hash of its content. A
+/// request already stored under the hash of data format 1 keeps that number.
 pub(super) async fn request_number(verifications: &VerificationStore, request: &Request) -> Result<String, Error> {
     if let Some(own) = &request.request_no {
         return Ok(own.clone());

@@ -65,7 +65,8 @@ fn check_digit(text: &str) -> Option<String> {
     Some(format!("{}{last}", &number[..17]))
 }
 
-/// Returns February 30 in the same format as the valid date.
+/// Returns the nonexistent date 30 February 2017 in a format like that of `text`, or `None` if `text` is not a valid date or
+/// time.
 fn impossible_date(text: &str) -> Option<String> {
     let digits = text.bytes().filter(u8::is_ascii_digit).count();
     if !(6..=17).contains(&digits) || date::cn_time(text).is_err() && date::cn_date(text).is_err() {

@@ -60,7 +60,8 @@ impl CheckResult {
     }
 }
 
-/// Runs every check on every golden sample of an adapter.
+/// Runs the `schema`, `idempotence`, `order` and `bad-rows` conformance checks on every golden sample (test input file) of an
+/// adapter.
 pub fn run_checks(spec: &AdapterSpec, registry: &SchemaRegistry) -> Vec<CheckResult> {
     let mut checks = Vec::new();
     for analyzed in &analyze_scripts(spec) {
@@ -76,14 +77,15 @@ pub fn run_checks(spec: &AdapterSpec, registry: &SchemaRegistry) -> Vec<CheckRes
     checks
 }
 
-/// Checks that an adapter has enough golden cases.
+/// Checks that an adapter has at least `MIN_CASES` golden sample files across all its source objects.
 pub fn check_case_count(spec: &AdapterSpec) -> CheckResult {
     let count: usize = spec.objects.iter().map(|object| fields::samples(spec, object).len()).sum();
     let faults = if count < MIN_CASES { vec![too_few_cases(count)] } else { vec![] };
     CheckResult { object: String::new(), case: String::new(), check: "cases", passed: faults.is_empty(), faults }
 }
 
-/// Returns the errors for which the router would reject an output.
+/// Returns the schema validation errors for which the router would reject this output of a mapping script. A deletion only
+/// needs a known dataset and version.
 pub fn faults_of(registry: &SchemaRegistry, output: &Mapped) -> Vec<Fault> {
     let Some(schema) = registry.version(&output.dataset, output.version) else {
         return vec![Fault::new(
@@ -112,7 +114,7 @@ impl<'a> MappingHarness<'a> {
         MapRuntime::new(&self.hash, datetime!(2017-07-03 09:00 +8))
     }
 
-    /// Maps one row.
+    /// Runs the mapping script on one source row in a fresh runtime, and returns its output records or its errors.
     pub(super) fn map(&self, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
         self.object.mapper.run(&mut self.runtime(), row)
     }
@@ -127,7 +129,7 @@ impl<'a> MappingHarness<'a> {
         ids
     }
 
-    /// Returns the errors for which the router would reject an output.
+    /// Returns the schema validation errors for which the router would reject this output of the mapping script.
     pub(super) fn faults_of(&self, output: &Mapped) -> Vec<Fault> {
         faults_of(self.registry, output)
     }
@@ -150,7 +152,8 @@ fn check_idempotence(spec: &AdapterSpec, harness: &MappingHarness<'_>, sample: &
     if same { vec![] } else { vec![fault().hint("do not use values in the mapping script that change between reads")] }
 }
 
-/// Maps the rows reversed and renumbered, to check that a row's output does not depend on earlier rows.
+/// Checks that a sample's rows give the same set of event IDs when reversed and renumbered, so that a row's output does not
+/// depend on earlier rows.
 fn check_order(harness: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
     let mut rows: Vec<Row> = sample.rows.iter().rev().cloned().collect();
     for (index, row) in rows.iter_mut().enumerate() {
@@ -161,7 +164,8 @@ fn check_order(harness: &MappingHarness<'_>, sample: &Sample) -> Vec<Fault> {
     if set(&rows) == set(&sample.rows) { vec![] } else { vec![fault().hint("leave `%row` out of records and keys")] }
 }
 
-/// Runs the `bad-rows` check on each sample. Each weakness is reported once, for the first sample that shows it.
+/// Corrupts one field at a time in the sample rows, and reports each corruption that the mapping script lets through without an
+/// error or quality remark. Each is reported once, for the first sample that shows it.
 fn bad_rows(harness: &MappingHarness<'_>, analyzed: &AnalyzedObject<'_>, samples: &[Sample]) -> Vec<CheckResult> {
     let planned = trial::planned_corruptions(analyzed, harness.registry);
     let mut reported = BTreeSet::new();

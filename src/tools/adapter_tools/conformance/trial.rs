@@ -12,7 +12,8 @@ use crate::{
 use mapping::{Mapped, Row};
 use model::schema::{DatasetSchema, Field, Kind, SchemaRegistry};
 
-/// Returns each field with the corruptions that apply to it, based on how the script uses it.
+/// Returns the pairs of source field and corruption for the `bad-rows` check to try, chosen by how the mapping script uses each
+/// field.
 pub(super) fn planned_corruptions(analyzed: &AnalyzedObject<'_>, registry: &SchemaRegistry) -> BTreeSet<(FieldPath, Corruption)> {
     let mut planned = BTreeSet::new();
     for ((dataset, pointer), sources) in analyzed.flow.lineage() {
@@ -70,7 +71,8 @@ fn of_function(name: &str) -> Option<Corruption> {
     }
 }
 
-/// Returns whether corrupting this field changes the output without causing a rejection or a new quality remark.
+/// Returns whether corrupting the field at `path` of `row` changes the mapping script's output without causing a rejection or a
+/// new quality remark. Returns false if the uncorrupted row has no valid output.
 pub(super) fn is_silent(harness: &MappingHarness<'_>, row: &Row, path: &FieldPath, corruption: Corruption) -> bool {
     let Ok(good) = harness.map(row) else { return false };
     if good.is_empty() || good.iter().any(|output| !harness.faults_of(output).is_empty()) {
@@ -85,7 +87,8 @@ pub(super) fn is_silent(harness: &MappingHarness<'_>, row: &Row, path: &FieldPat
     !rejected && payloads(&outputs) != payloads(&good) && !remarked_more(&good, &outputs)
 }
 
-/// Returns whether any remark occurs more often than before.
+/// Returns whether any data quality remark, identified by rule and field, occurs more often in the outputs `after` than in
+/// `before`.
 fn remarked_more(before: &[Mapped], after: &[Mapped]) -> bool {
     let count = |outputs: &[Mapped], rule: &str, field: &str| {
         outputs.iter().flat_map(|output| &output.quality).filter(|remark| remark.rule == rule && remark.field == field).count()

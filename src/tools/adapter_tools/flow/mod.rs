@@ -47,7 +47,8 @@ pub struct DataFlow {
 }
 
 impl DataFlow {
-    /// Analyzes a script. Returns `None` on a syntax error, since the compiler gives a better message.
+    /// Analyzes the mapping script `text` without running it, to find which source fields it reads and which outputs they
+    /// reach. Returns `None` on a syntax error, since the compiler gives a better message.
     pub fn of(text: &str) -> Option<Self> {
         let program = vrl::parser::parse(text).ok()?;
         // The parser recovers from errors so that it can report several, so check for error nodes too.
@@ -84,7 +85,8 @@ impl DataFlow {
     }
 }
 
-/// Collects every leaf of a record, with the source fields it is derived from.
+/// Appends to `leaves` the JSON pointer of every leaf field in an output record's `shape`, with the source fields that it is
+/// derived from. `pointer` is the location of `shape` itself.
 fn leaves_of(shape: &Shape, pointer: String, leaves: &mut Vec<(String, BTreeSet<FieldPath>)>) {
     for (name, member) in &shape.fields {
         leaves_of(&member.shape, format!("{pointer}/{name}"), leaves);

@@ -110,12 +110,12 @@ impl Shape {
         Self { from: [path.clone()].into(), copy_of: [path].into(), ..Self::default() }
     }
 
-    /// Creates the shape of a value derived from the given fields.
+    /// Creates the shape (static description) of a value that a script computes from the source fields `from`.
     pub fn derived(from: BTreeSet<FieldPath>) -> Self {
         Self { from, ..Self::default() }
     }
 
-    /// Creates the shape of a value derived from the given values.
+    /// Creates the shape of a value computed from `parts`, which depends on every source field that any part depends on.
     pub fn derived_from<'a>(parts: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut shape = Self::default();
         for part in parts {
@@ -129,7 +129,7 @@ impl Shape {
         Self { texts: [text.to_owned()].into(), ..Self::default() }
     }
 
-    /// Returns every source field in the value, including in its fields and items.
+    /// Returns every source field that this value is derived from, including through its nested fields and array items.
     pub fn all(&self) -> BTreeSet<FieldPath> {
         let mut all = self.from.clone();
         for member in self.fields.values() {
@@ -154,7 +154,7 @@ impl Shape {
         shape
     }
 
-    /// Returns the combined shape of all items.
+    /// Returns a shape that describes any item of this array value.
     pub fn item(&self) -> Self {
         let mut shape = Self::default();
         self.items.iter().for_each(|item| shape.join(item));
@@ -164,7 +164,8 @@ impl Shape {
         shape
     }
 
-    /// Returns the shape of a part of a source value, or of a result whose structure is unknown.
+    /// Returns the shape of the field or item `part` of this value when its structure is unknown. If the value copies a source
+    /// field, the result copies the source field nested at `part`.
     fn below(&self, part: &str) -> Self {
         let copies: BTreeSet<FieldPath> = self.copy_of.iter().map(|path| path.join(part)).collect();
         let derived = self.from.difference(&self.copy_of).cloned();
@@ -178,7 +179,7 @@ impl Shape {
         }
     }
 
-    /// Widens this shape so that it describes either value.
+    /// Merges `other` into this shape, so that it describes a value that may be either of the two, as after an `if`.
     pub fn join(&mut self, other: &Self) {
         self.from.extend(other.from.iter().cloned());
         self.chosen_by.extend(other.chosen_by.iter().cloned());
@@ -193,7 +194,8 @@ impl Shape {
         other.items.iter().for_each(|item| self.push(item.clone()));
     }
 
-    /// Adds a possible item shape.
+    /// Adds `item` to the possible item shapes of this array, unless it is already there. At `MAX_ITEMS` shapes, it is merged
+    /// into the last shape instead.
     pub fn push(&mut self, item: Self) {
         if self.items.contains(&item) {
             return;
@@ -205,7 +207,8 @@ impl Shape {
         }
     }
 
-    /// Sets the value at `path`. An empty path replaces the whole value.
+    /// Updates this shape for an assignment of `value` to the nested `path`. An empty path replaces the whole shape. `span` is
+    /// the assignment's byte range in the script.
     pub fn set(&mut self, path: &[String], value: Self, span: &Range<usize>) {
         let Some((first, rest)) = path.split_first() else {
             *self = value;

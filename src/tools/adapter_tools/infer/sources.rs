@@ -18,7 +18,7 @@ use sources::{
     repository::history::{SourceColumns, source_columns},
 };
 
-/// The columns of one object that an adapter knows about.
+/// The columns that an adapter knows for one source object (table or file pattern).
 #[derive(Debug, Clone)]
 pub struct KnownColumns {
     /// Each column, and whether the source itself is known to have it. If not, it only appears in a script, which several
@@ -28,7 +28,8 @@ pub struct KnownColumns {
     is_tabular: bool,
 }
 
-/// Returns the known columns of each object of an adapter.
+/// Returns, by source object name, the top-level columns that an adapter knows from `adapter.toml`, its samples and its mapping
+/// scripts.
 pub fn known(spec: &AdapterSpec) -> BTreeMap<String, KnownColumns> {
     let table = |object: &ObjectSpec| {
         let format = object.options.get("format").and_then(toml::Value::as_str).unwrap_or("csv");
@@ -54,8 +55,8 @@ pub fn known(spec: &AdapterSpec) -> BTreeMap<String, KnownColumns> {
     all.iter().map(of).collect()
 }
 
-/// Returns how the sources have drifted from their adapters, by system and object. Uses the columns that the hub last
-/// recorded for each source.
+/// Compares the columns that each source last sent with the columns `known` to its adapter. Returns the differences by source
+/// system, each paired with the name of its source object (table or file pattern).
 ///
 /// # Errors
 /// Fails if the database is unavailable.
@@ -85,8 +86,8 @@ pub async fn source_drift(
 }
 
 impl KnownColumns {
-    /// Returns the columns that the adapter does not know and the known columns that are now missing. Names that start with
-    /// an underscore belong to the hub and are skipped.
+    /// Returns the columns in `seen` (last sent by the source) that the adapter neither knows nor ignores and, for tabular
+    /// sources, the known columns that are now missing. Names that start with an underscore belong to the hub and are skipped.
     pub fn drift(&self, spec: &AdapterSpec, object: &str, seen: &[String]) -> Vec<Drift> {
         let ignored = |name: &str| ignore_key(&spec.ignore, object, &FieldPath::row(vec![name.to_owned()])).is_some();
         let is_named = |name: &&String| !name.is_empty() && !name.starts_with('_');

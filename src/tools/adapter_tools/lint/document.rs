@@ -14,7 +14,8 @@ pub(super) enum TomlStep<'a> {
     Item(usize),
 }
 
-/// Returns the byte range of the key at the end of `steps`, or of the last step that exists.
+/// Returns the byte range in the TOML `text` of the key at the path `steps`, or of the last step that exists. Returns `None` if
+/// the TOML is invalid or the first step is missing.
 pub(super) fn key_span(text: &str, steps: &[TomlStep<'_>]) -> Option<Range<usize>> {
     let root = DeTable::parse(text).ok()?.into_inner();
     let mut found = None;
@@ -40,7 +41,8 @@ pub(super) fn key_span(text: &str, steps: &[TomlStep<'_>]) -> Option<Range<usize
     found
 }
 
-/// Converts a loader error into a finding at its line. The caret points at the first name quoted in the message.
+/// Converts an error from loading an adapter into a lint finding with a byte range in its file. The range is the error's
+/// column, or else the first name quoted in the message, or else the whole line.
 pub(super) fn locate_load_error(fault: Fault) -> Finding {
     let name = fault.place.file.clone().unwrap_or_default();
     let file = LintFile::read(Path::new(&name));

@@ -7,7 +7,7 @@ use crate::fields::Sample;
 use adapter::spec::AdapterSpec;
 use errors::Fault;
 
-/// Checks that the README exists and has content.
+/// Returns a lint finding unless `README.md` in the adapter folder `dir` has at least two non-blank lines.
 pub(super) fn readme(dir: &Path) -> Vec<Finding> {
     let file = dir.join("README.md");
     let has_content =
@@ -20,7 +20,8 @@ pub(super) fn readme(dir: &Path) -> Vec<Finding> {
     vec![Finding::of_file(file.display().to_string(), fault.hint(hint))]
 }
 
-/// Checks that every object has samples and that the adapter has enough golden cases.
+/// Reports each source object without a golden sample (test input file), and an adapter with fewer than `MIN_CASES` samples in
+/// total. `samples` is in the order of `spec.objects`.
 pub(super) fn cases(spec: &AdapterSpec, samples: &[Vec<Sample>]) -> Vec<Finding> {
     let dir = spec.dir.join("samples").display().to_string();
     let mut found = Vec::new();

@@ -25,8 +25,8 @@ use model::{
 const IDENTIFYING_FIELDS: [(&str, usize); 5] = [("name", 2), ("mobile", 6), ("phone", 6), ("address", 6), ("account_no", 6)];
 const HINT: &str = "write that part as `slice!(hmac(…), 0, 16)`. This changes the keys of records that were already delivered";
 
-/// Returns a finding for each dataset and field whose value appears in a sample's key, and for each reference that contains
-/// an ID number.
+/// Maps the sample rows and reports personal data that no agreement can mask: names, phone numbers, addresses or account
+/// numbers in record keys, and resident ID numbers in `_ref` fields.
 pub(super) fn personal(analyzed: &AnalyzedObject<'_>, samples: &[Sample], registry: &SchemaRegistry) -> Vec<Finding> {
     let mut runtime = adapter::golden::runtime();
     let rows = samples.iter().flat_map(|sample| &sample.rows);
@@ -66,8 +66,8 @@ fn key_reveals(key: &str, field: &Field, record: &Value) -> bool {
     field.sensitivity >= 2 && values.any(|value| value.chars().count() >= min_chars && key.contains(&*value))
 }
 
-/// Returns whether a field is a reference that contains a valid 18-character ID number. A hash may contain 15 consecutive
-/// digits by chance.
+/// Returns whether `field` is a reference (its name ends in `_ref`) whose value in `record` contains a valid 18-character
+/// resident ID number. The 15-digit form is ignored, because a hash may contain 15 consecutive digits by chance.
 fn shows_number(field: &Field, record: &Value) -> bool {
     let path: Vec<&str> = field.pointer.split('/').skip(1).collect();
     let has_number = |text: &str| (0..text.len()).filter_map(|at| text.get(at..at + 18)).any(is_number);

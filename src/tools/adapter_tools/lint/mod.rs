@@ -70,7 +70,7 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// Creates a finding at a byte range, and adds the line and column to the error.
+    /// Creates a lint finding at the byte range `span` of `file`, and adds the file name, line and column to `fault`.
     pub fn at(file: &LintFile, span: Range<usize>, fault: Fault) -> Self {
         let (line, column) = files::text_file::line_column(&file.text, span.start);
         let fault = fault.in_file(file.name.as_str()).at_row(line).at_column(column.to_string());
@@ -83,15 +83,15 @@ impl Finding {
     }
 }
 
-/// Returns the option errors that would stop a hub from opening the source, whatever its secrets are. `store` can be any
-/// database.
+/// Returns the errors in an adapter's source options that would stop the hub from opening the source, whatever its secrets are.
+/// `store` can be any database, because the source is opened only to check its options.
 pub fn source_option_errors(adapter: &AdapterSpec, store: &Store) -> Vec<Fault> {
     let found = spec::options(adapter, &LintFile::read(&adapter.dir.join("adapter.toml")), store);
     found.into_iter().map(|finding| finding.fault).filter(|fault| !spec::is_secret_error(adapter, fault)).collect()
 }
 
-/// Returns warnings for keys that reveal personal data or name a missing column, judging by the samples. These are not lint
-/// findings, because an adapter that has already delivered records cannot easily change its keys.
+/// Returns warnings for an adapter's record keys that reveal personal data or name a missing column, judging by the samples.
+/// These are not lint findings, because an adapter that has already delivered records cannot easily change its keys.
 pub fn key_warnings(adapter: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fault> {
     let file = LintFile::read(&adapter.dir.join("adapter.toml"));
     let mut found = Vec::new();
@@ -106,14 +106,16 @@ pub fn key_warnings(adapter: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fau
     found.into_iter().map(|finding| finding.fault).collect()
 }
 
-/// Returns the findings for an adapter that failed to load: the load errors and the README check.
+/// Converts the `faults` of an adapter in `dir` that failed to load into lint findings, and adds a finding if its README is
+/// missing or empty.
 pub fn load_error_findings(dir: &FilePath, faults: Vec<Fault>) -> Vec<Finding> {
     let mut found: Vec<Finding> = faults.into_iter().map(document::locate_load_error).collect();
     found.extend(folder::readme(dir));
     found
 }
 
-/// Returns all findings for one adapter. `store` can be any database, because sources are only opened to check their options.
+/// Lints one adapter's `adapter.toml`, mapping scripts, README and samples, and returns the findings without duplicates.
+/// `store` can be any database, because sources are only opened to check their options.
 pub fn lint(loaded: &AdapterSpec, registry: &SchemaRegistry, store: &Store) -> Vec<Finding> {
     let dir = loaded.dir.as_path();
     let file = LintFile::read(&dir.join("adapter.toml"));

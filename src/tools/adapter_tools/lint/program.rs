@@ -24,13 +24,14 @@ pub(super) fn file(analyzed: &AnalyzedObject<'_>) -> LintFile {
     LintFile { name: analyzed.object.program.display().to_string(), text: analyzed.text.as_str().into() }
 }
 
-/// Returns the compiler's warnings as findings.
+/// Returns the VRL compiler's warnings about a source object's mapping script as lint findings.
 pub(super) fn warnings(analyzed: &AnalyzedObject<'_>) -> Vec<Finding> {
     let own_code = |fault: &Fault| Fault { code: WARNING, ..fault.clone() };
     analyzed.object.mapper.warnings().iter().map(|fault| locate_load_error(own_code(fault))).collect()
 }
 
-/// Checks the fields of output records against their dataset schemas.
+/// Checks the records that a mapping script outputs against their dataset schemas. Reports unknown datasets, unknown or
+/// hub-filled fields, and required fields that are never written.
 pub(super) fn records(analyzed: &AnalyzedObject<'_>, registry: &SchemaRegistry) -> Vec<Finding> {
     let file = file(analyzed);
     let mut found = Vec::new();
@@ -73,7 +74,8 @@ pub(super) fn span_of(shape: &Shape, field: &str) -> Option<Range<usize>> {
     shape.fields.get(field).and_then(|member| member.spans.first()).map(|(start, end)| *start..*end)
 }
 
-/// Reports fields that the schema does not have, or that an adapter must not write.
+/// Adds to `found` a finding for each field written in `shape`, at any depth, that the schema lacks or that the hub fills in
+/// itself. `pointer` is the JSON pointer of `shape` in the record.
 fn unknown(file: &LintFile, schema: &DatasetSchema, shape: &Shape, pointer: &str, found: &mut Vec<Finding>) {
     for item in &shape.items {
         unknown(file, schema, item, &format!("{pointer}/*"), found);
@@ -132,7 +134,8 @@ fn never_written(file: &LintFile, schema: &DatasetSchema, record: &Shape, span: 
     }
 }
 
-/// Reports fields that the script reads but that no object using the script is known to have.
+/// Reports source fields that a mapping script reads but that appear in no sample or column list. `sharing` has the fields of
+/// every source object that uses the same script.
 pub(super) fn reads(
     analyzed: &AnalyzedObject<'_>,
     object_fields: &BTreeMap<FieldPath, FieldOrigin>,

@@ -20,7 +20,8 @@ use formats::options::UNKNOWN_OPTION;
 use model::schema::SchemaRegistry;
 use sources::{ObjectOptions, SourceContext};
 
-/// Checks the options of the source and its objects by opening the source, with placeholders for secrets.
+/// Checks an adapter's source and object options by opening the source with placeholders for secrets, and returns the errors as
+/// findings in `file`.
 pub(super) fn options(spec: &AdapterSpec, file: &LintFile, store: &Store) -> Vec<Finding> {
     let objects: Vec<ObjectOptions> = spec
         .objects
@@ -37,7 +38,8 @@ pub(super) fn options(spec: &AdapterSpec, file: &LintFile, store: &Store) -> Vec
     faults.into_iter().map(|fault| Finding::at(file, option_span(spec, file, &fault), fault)).collect()
 }
 
-/// Returns whether an error is about a source option whose real value was replaced by a placeholder.
+/// Returns whether `fault` is about a source option that is a secret, which the linter replaced by a placeholder, so the error
+/// may not apply to the real value.
 pub(super) fn is_secret_error(spec: &AdapterSpec, fault: &Fault) -> bool {
     let named = fault.message.split('`').nth(1).unwrap_or_default();
     fault.code != UNKNOWN_OPTION && replace_secrets(&spec.source, spec.kind).get(named) != spec.source.get(named)
@@ -91,7 +93,8 @@ fn inner(value: &Toml, kind: SourceKind) -> Toml {
     }
 }
 
-/// Returns the location of the option that an error names, within the object it names.
+/// Returns the byte range in `adapter.toml` of the option that `fault` quotes, inside the `[[object]]` that it points to or
+/// else in `[source]`. Returns `0..0` if there is no match.
 fn option_span(spec: &AdapterSpec, file: &LintFile, fault: &Fault) -> Range<usize> {
     let named = fault.message.split('`').nth(1).unwrap_or_default();
     let object = fault.place.pointer.as_deref().and_then(|pointer| pointer.strip_prefix("/object/"));
@@ -105,7 +108,7 @@ fn option_span(spec: &AdapterSpec, file: &LintFile, fault: &Fault) -> Range<usiz
     span.unwrap_or(0..0)
 }
 
-/// Checks that the declared datasets exist.
+/// Reports each dataset that `adapter.toml` declares for a source object but that has no schema in `registry`.
 pub(super) fn datasets(spec: &AdapterSpec, file: &LintFile, registry: &SchemaRegistry) -> Vec<Finding> {
     let known: BTreeSet<&str> = registry.iter().map(|schema| schema.dataset.as_str()).collect();
     let known: Vec<&str> = known.into_iter().collect();
@@ -125,7 +128,8 @@ pub(super) fn datasets(spec: &AdapterSpec, file: &LintFile, registry: &SchemaReg
     found
 }
 
-/// Reports `key` columns that the object at `index` does not have. Without them, a full load could not identify a rejected row.
+/// Reports the key `columns` that the source object at `index` in `adapter.toml` does not have among its `fields`. Without
+/// them, a full load could not identify a rejected row.
 pub(super) fn key(columns: &[String], index: usize, file: &LintFile, fields: &BTreeMap<FieldPath, FieldOrigin>) -> Vec<Finding> {
     let known = fields.iter().filter(|(_, origin)| **origin != FieldOrigin::Program);
     // A key refers to a header field by its bare name.
@@ -150,7 +154,7 @@ pub(super) fn did_you_mean(name: &str, known: &[&str], otherwise: &str) -> Strin
     nearest(name, known).map_or_else(|| otherwise.to_owned(), |near| format!("did you mean `{near}`?"))
 }
 
-/// Checks that every code table is used by a script.
+/// Reports each `[codes]` table in `adapter.toml` that no mapping script uses.
 pub(super) fn codes(spec: &AdapterSpec, file: &LintFile, analyzed: &[AnalyzedObject<'_>]) -> Vec<Finding> {
     let used: BTreeSet<&str> = analyzed.iter().flat_map(|one| &one.flow.lists_named).map(|named| named.name.as_str()).collect();
     let unused = spec.codes.keys().filter(|name| !used.contains(name.as_str()));
@@ -163,7 +167,8 @@ pub(super) fn codes(spec: &AdapterSpec, file: &LintFile, analyzed: &[AnalyzedObj
         .collect()
 }
 
-/// Checks that each `[ignore]` entry names an existing field that is not read, and gives a reason.
+/// Reports `[ignore]` entries in `adapter.toml` that give no reason, name a field that a script reads, or look like a misspelt
+/// field name. `sources` has the fields of each source object in `analyzed`.
 pub(super) fn ignore(
     spec: &AdapterSpec,
     file: &LintFile,

@@ -25,7 +25,8 @@ const MAX_ROWS: usize = 200;
 /// The maximum size of a displayed sample or a saved script, in bytes.
 const MAX_TEXT: u64 = 1 << 20;
 
-/// Returns the objects with their scripts and samples. Objects that share a script have the same `file`.
+/// Loads the adapter in `dir`, and returns its source objects with their mapping scripts and samples as JSON for the playground
+/// page. Source objects that share a script have the same `file`.
 pub(super) fn state(dir: &Path) -> Result<Value, Vec<Fault>> {
     let spec = AdapterSpec::load(dir)?;
     let objects: Vec<Value> = spec
@@ -75,7 +76,8 @@ fn object_of<'a>(spec: &'a AdapterSpec, name: &str) -> Result<&'a ObjectSpec, Ve
     spec.object(name).ok_or_else(|| vec![Fault::new(REFUSED, "the adapter has no such object")])
 }
 
-/// Runs a script on a sample, row by row.
+/// Compiles the mapping script in `run` and maps up to `MAX_ROWS` rows of its sample. Returns JSON with each row's input,
+/// outputs and errors. Compile errors are also returned in the JSON.
 pub(super) fn run(dir: &Path, registry: &SchemaRegistry, run: &RunRequest) -> Result<Value, Vec<Fault>> {
     let spec = AdapterSpec::load(dir)?;
     let object = object_of(&spec, &run.object)?;
@@ -136,7 +138,8 @@ fn sample_file(dir: &Path, name: &str) -> Result<PathBuf, Vec<Fault>> {
     }
 }
 
-/// Saves an object's script. The file name comes from `adapter.toml`, never from the page.
+/// Overwrites the mapping script of the source `object` with `program` if that compiles, and returns the script's file name.
+/// The file name comes from `adapter.toml`, never from the page.
 pub(super) fn save(dir: &Path, object: &str, program: &str) -> Result<String, Vec<Fault>> {
     let spec = AdapterSpec::load(dir)?;
     let object = object_of(&spec, object)?;

@@ -88,7 +88,8 @@ pub async fn listen(port: u16) -> Result<TcpListener, Fault> {
     })
 }
 
-/// Returns the playground's routes for the adapter in `dir`. `port` is the port that the server listens on.
+/// Returns the HTTP routes of the mapping playground for the adapter in `dir`. Requests must name a loopback host with `port`,
+/// and API calls must carry `token`.
 pub fn routes(dir: &FilePath, registry: SchemaRegistry, port: u16, token: &str) -> Router {
     let hosts = ["127.0.0.1", "localhost", "[::1]"].map(|name| format!("{name}:{port}"));
     let play = Arc::new(PlaygroundState { dir: dir.to_owned(), registry, token: token.to_owned(), hosts });
@@ -156,7 +157,8 @@ async fn save(State(play): State<Arc<PlaygroundState>>, Json(save): Json<SaveReq
     blocking(move || engine::save(&play.dir, &save.object, &save.program).map(|file| json!({ "saved": file }))).await
 }
 
-/// Runs `work` on the blocking thread pool, because decoders and scripts block.
+/// Runs `work` on the blocking thread pool, because decoders and scripts block. Responds with its JSON result, with 422 and its
+/// errors, or with 500 if it panics.
 async fn blocking(work: impl FnOnce() -> Result<serde_json::Value, Vec<Fault>> + Send + 'static) -> Response {
     match tokio::task::spawn_blocking(work).await {
         Ok(Ok(value)) => Json(value).into_response(),

@@ -24,7 +24,8 @@ pub(super) fn extension(form: &FileFormat) -> &str {
     }
 }
 
-/// Returns three golden cases: typical rows, a row without optional values, and rows that must be rejected.
+/// Generates the synthetic rows of three named golden test cases, modelled on the real `rows`: typical rows, a row without
+/// optional values, and rows that must be rejected.
 pub(super) fn cases(rows: &[Value], draft: &ScriptDraft<'_>) -> [(&'static str, Vec<Value>); 3] {
     let others = others(draft);
     let synthetic_row = |index: usize| {
@@ -57,8 +58,8 @@ pub(super) fn cases(rows: &[Value], draft: &ScriptDraft<'_>) -> [(&'static str, 
     [("first", first), ("blanks", vec![bare]), ("faults", vec![keyless, wrong])]
 }
 
-/// Returns the columns that get a second person's values. If two columns had the same value, the expected output would not
-/// show which was read.
+/// Returns the unmapped ID number, name, phone and amount columns, which synthetic rows fill with a second person's values. If
+/// two columns had the same value, the expected output would not show which was read.
 fn others(draft: &ScriptDraft<'_>) -> Vec<columns::Column> {
     use columns::ColumnType;
     let is_taken = |index: usize| draft.key.contains(&index) || draft.pairs.values().any(|pair| pair.column == index);

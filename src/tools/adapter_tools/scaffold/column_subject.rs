@@ -14,14 +14,16 @@ const INITIALS: [(&str, &str); 6] =
 /// Headings for a name or ID number that do not say whose it is.
 const PLAIN: &str = "姓名 XM 身份证 身份证号 身份证号码 公民身份号码 证件号码 SFZ SFZH SFZHM ZJHM";
 
-/// Returns whether a column has an unqualified heading, which means that it describes the row's subject.
+/// Returns whether a column is headed just "name" or "ID number" without saying whose, such as 姓名, which means that it
+/// describes the person that the row is about.
 pub(super) fn is_plain(column: &Column) -> bool {
     let heading = column.heading().to_uppercase();
     column.path.parts.len() == 1 && PLAIN.split(' ').any(|plain| plain == heading.trim_start_matches('@'))
 }
 
-/// Removes matches that would give the subject someone else's data, such as a spouse's birth date or an employer's address.
-/// If the record's name and ID number are those of the household head, 户主性别 is the subject's own.
+/// Removes from `ranked` the column matches that would give the record's person someone else's data, such as a spouse's birth
+/// date or an employer's address. If the record's name and ID number are those of the household head, 户主性别 (sex of the head) is
+/// the person's own.
 pub(super) fn keep_own(schema: &DatasetSchema, columns: &[Column], ranked: &mut Vec<ColumnMatch>) {
     let Some(slot) = person(schema) else { return };
     let found = best(ranked);
@@ -36,19 +38,22 @@ pub(super) fn keep_own(schema: &DatasetSchema, columns: &[Column], ranked: &mut 
     });
 }
 
-/// Returns whether a column describes someone other than the record's subject.
+/// Returns whether a column's heading names another person, such as a spouse or guardian, whom the name of the target `field`
+/// does not mention.
 pub(super) fn is_of_another(field: &Field, column: &Column) -> bool {
     others(column).iter().any(|word| !field.name_zh.contains(*word) && !field.name().contains(*word))
 }
 
-/// Returns the words for other people found in a column's name or in the caption above it.
+/// Returns the words for other people, such as 配偶 (spouse) or 监护 (guardian), found in a column's name or in the caption above
+/// it.
 pub(super) fn others(column: &Column) -> Vec<&'static str> {
     let path = format!("{}/{}", column.caption, column.path).to_lowercase().replace(char::is_whitespace, "");
     let spelled = INITIALS.into_iter().filter(|(initials, _)| path.contains(*initials)).map(|(_, word)| word);
     OTHER_PERSON_WORDS.split_whitespace().filter(|word| path.contains(*word)).chain(spelled).collect()
 }
 
-/// Returns whether someone else's name, ID number or phone number is mapped to a field for lack of a better column.
+/// Returns whether the proposed mapping fills a field of `schema` with the name, ID number or phone number of another person,
+/// such as a spouse, for lack of a better column.
 pub(super) fn takes_another(schema: &DatasetSchema, columns: &[Column]) -> bool {
     let pairs = pairs(schema, columns);
     top(schema).any(|field| {

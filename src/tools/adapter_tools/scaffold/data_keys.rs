@@ -16,7 +16,7 @@ const MIN_ID_DIGITS: usize = 15;
 /// With fewer objects than this, a unique key may just be a rarely filled field.
 const MIN_OBJECTS: usize = 5;
 
-/// Returns whether a name is or contains a person's ID, card or mobile number.
+/// Returns whether the field name `name` is or contains a resident ID, bank card or mobile number.
 pub(crate) fn has_number(name: &str) -> bool {
     let mut runs = name.split(|c: char| !c.is_ascii_digit());
     ResidentId::parse(name).is_ok()
@@ -24,7 +24,8 @@ pub(crate) fn has_number(name: &str) -> bool {
         || runs.any(|digits| (digits.len() >= MIN_ID_DIGITS && !is_serial(digits)) || phone::mobile(digits).is_ok())
 }
 
-/// Returns whether the pointer to the rows, or to their count, contains a person's name or number.
+/// Returns whether `pointer`, a path to a document's rows or row count, contains a person's name or an ID, card or mobile
+/// number.
 pub(crate) fn is_personal(pointer: &str) -> bool {
     has_person(pointer) || pointer.split('/').any(has_number)
 }
@@ -35,14 +36,16 @@ fn is_serial(digits: &str) -> bool {
     digits.starts_with("20") || (digits.len() == 19 && digits.starts_with('1'))
 }
 
-/// Returns whether the rows themselves have data as keys. One sign is not enough here, because 金额 starts like a name and rows
-/// may be of mixed kinds.
+/// Returns whether the top-level JSON keys of `rows` are personal data and not field names: they contain ID or phone numbers,
+/// or all look like names and vary between rows. Neither of the last two is enough alone, because 金额 (amount) starts like a
+/// name and rows may be of mixed kinds.
 pub(super) fn are_keyed(rows: &[Value]) -> bool {
     let keys = KeyCounts::of(rows.iter());
     keys.have_numbers() || (keys.are_names() && keys.differ())
 }
 
-/// Replaces every object in the rows that has data as keys with null. Returns whether there were any.
+/// Replaces with null every nested JSON object in `rows` whose keys are data, such as persons' names or numbers, and not field
+/// names. Returns whether any was replaced.
 pub(crate) fn empty(rows: Vec<&mut Value>) -> bool {
     let mut fields = BTreeMap::<String, Vec<&mut Value>>::new();
     let max_objects = rows.len().max(2);
@@ -66,7 +69,8 @@ pub(crate) fn empty(rows: Vec<&mut Value>) -> bool {
     found
 }
 
-/// Removes data keys that are mixed with field names, at any depth. Returns whether there were any.
+/// Removes from the JSON `objects`, at any depth, the keys that look like personal names mixed in among field names. Returns
+/// whether any was removed.
 pub(crate) fn strip(objects: Vec<&mut Value>) -> bool {
     let data = data_among(&objects);
     let mut fields = BTreeMap::<String, Vec<&mut Value>>::new();

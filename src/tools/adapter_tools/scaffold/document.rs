@@ -9,8 +9,8 @@ fn quote(text: &str) -> String {
     toml::Value::String(text.to_owned()).to_string()
 }
 
-/// Returns a glob for similar file names. It keeps the part before the first digit, which usually starts a date or sequence
-/// number.
+/// Returns a glob that matches files named like the sample file `from`. It keeps the extension and the part before the first
+/// digit, which usually starts a date or sequence number.
 fn glob(from: &FilePath) -> String {
     let name = from.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let (stem, extension) = name.rsplit_once('.').unwrap_or((&name, "*"));
@@ -18,7 +18,8 @@ fn glob(from: &FilePath) -> String {
     format!("{}*.{extension}", stem.trim_end())
 }
 
-/// Generates `adapter.toml`.
+/// Returns the text of a new adapter's `adapter.toml`, with one `[[object]]` per sample table in `parts` and the unmapped
+/// columns under `[ignore]`.
 pub(super) fn toml(request: &ScaffoldRequest<'_>, parts: &[(&SampleTable<'_>, &ScriptDraft<'_>)]) -> String {
     let mut text = format!("[system]\nslug = {}\n", quote(request.slug));
     let (name, owner) = (request.name.unwrap_or(request.slug), request.owner.unwrap_or("to-be-named"));
@@ -84,7 +85,8 @@ fn object(text: &mut String, request: &ScaffoldRequest<'_>, part: &SampleTable<'
     }
 }
 
-/// Generates `README.md`.
+/// Returns the text of a new adapter's `README.md`, which lists the format and dataset of each sample table in `parts` and
+/// leaves TODO notes for the author.
 pub(super) fn readme(request: &ScaffoldRequest<'_>, parts: &[(&SampleTable<'_>, &ScriptDraft<'_>)]) -> String {
     let name = request.name.unwrap_or(request.slug);
     let mut text = format!("# {name} (`{}`)\n\nTODO: what the system is, who runs it, how its data comes.\n\n", request.slug);

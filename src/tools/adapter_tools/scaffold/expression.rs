@@ -23,8 +23,8 @@ pub(super) fn describe_column(column: &Column) -> String {
     format!("{name} holds {content} ({} % of {})", column.share, column.values.len())
 }
 
-/// Returns the expression that parses a column as a time. `cn_time` recognizes Unix timestamps by their length, which does
-/// not work for birth dates.
+/// Returns the VRL expression that parses a column as a time. Birth dates stored as Unix timestamps use `unix` or `unix_ms`,
+/// because `cn_time` recognizes timestamps by their length, which does not work for birth dates.
 pub(super) fn time_expression(column: &Column) -> String {
     format!("{}!({})", column.epoch().filter(|_| column.hints(BIRTH)).unwrap_or("cn_time"), path(column))
 }
@@ -53,12 +53,13 @@ pub(super) fn expression(field: &Field, column: &Column) -> Option<String> {
     })
 }
 
-/// Returns the condition that tests for a real date in a column that contains zero dates.
+/// Returns a VRL condition that is true if the column is neither blank nor MySQL's placeholder date `0000-00-00`.
 pub(super) fn has_date(column: &Column) -> String {
     format!("!blank({at}) && !starts_with(to_string!({at}), \"{ZERO_DATE}\")", at = path(column))
 }
 
-/// Returns the code for an optional mobile number. A landline or a typo causes a warning and does not reject the row.
+/// Returns VRL code that sets the record field `name` to the mobile number at the row path `at`, if present. A landline or a
+/// typo causes a warning and does not reject the row.
 pub(super) fn optional_mobile(name: &str, at: &str, comment: &str) -> String {
     format!(
         "if !blank({at}) {{  {comment}\n  number, err = mobile({at})\n  if err == null {{\n    record.{name} = number\n  }} else {{\n    \

@@ -14,8 +14,8 @@ const OTHER_PERSONS_KEY: &str =
 pub(super) const SHARED_DATASET: &str = "another table has the same dataset, so rows of both with the same key become one record and one person: unless that \
      is intended, add a prefix to `key` in the mapping script";
 
-/// Warns about tables that map to the same dataset. Each table has its own ID sequence, and only a person's ID number means
-/// the same in all of them.
+/// Adds a to-do note to each sample table that maps to the same dataset as another, unless its key is a resident ID number.
+/// Each table has its own ID sequence, so other keys could collide across tables.
 pub(super) fn warn_shared_datasets(parts: &mut [SampleTable<'_>]) {
     let datasets: Vec<String> = parts.iter().map(|part| part.schema.dataset.to_string()).collect();
     for part in parts {
@@ -27,8 +27,8 @@ pub(super) fn warn_shared_datasets(parts: &mut [SampleTable<'_>]) {
     }
 }
 
-/// Proposes a key if the source declares none. A declared key is checked for duplicates, because values may differ only in
-/// whitespace, which the script strips.
+/// Sets a sample table's key columns by guessing if the source declares none, and adds to-do notes for doubtful or duplicate
+/// keys. A declared key is checked for duplicates too, because values may differ only in whitespace, which the script strips.
 pub(super) fn choose_key(part: &mut SampleTable<'_>) {
     if part.key.is_empty() {
         guess(part);
@@ -64,14 +64,15 @@ fn guess(part: &mut SampleTable<'_>) {
     }
 }
 
-/// Returns whether a column is certainly a key. Being unique in one sample proves little, since ages or one month's payees
-/// can be unique too.
+/// Returns whether a column is certainly a key: it is `id_column`, which has each person's own ID number, or is named like a
+/// key. `of_persons` means that the table lists persons. Being unique in one sample proves little, since ages or one month's
+/// payees can be unique too.
 fn is_sure(column: &Column, of_persons: bool, id_column: Option<&Column>) -> bool {
     if column.kind == ColumnType::Identity { is_own(column, id_column) } else { is_called_key(column, of_persons) }
 }
 
-/// Returns whether a column's name marks it as a key. Excludes a 编号 that the next file may give to another row, and a 家庭编号
-/// that household members share.
+/// Returns whether a column's name marks it as a key. Excludes a line number, which the next file may give to another row, and,
+/// if the table lists persons (`of_persons`), a household number that members share.
 fn is_called_key(column: &Column, of_persons: bool) -> bool {
     let is_shared = of_persons && column.hints(HOUSEHOLD);
     column.hints(KEY) && !column.may_count_lines() && !is_shared
@@ -86,7 +87,7 @@ fn is_borrowed(column: &Column) -> bool {
     column.kind == ColumnType::Identity && !column_subject::others(column).is_empty()
 }
 
-/// Proposes the key columns, in this order of preference:
+/// Returns the indexes of the `columns` proposed as the table's key, in this order of preference:
 ///
 /// - A unique column that is named like a key.
 /// - In a list of persons, their ID numbers.

@@ -39,7 +39,8 @@ const FIXED_TIME: &str = "`path` has a fixed time, and rows outside it are never
 const CODES: [&str; 7] = ["code", "errcode", "errorcode", "retcode", "resultcode", "statuscode", "status"];
 const REMARKS: [&str; 9] = ["msg", "message", "errmsg", "errormsg", "errormessage", "error", "errors", "success", "total"];
 
-/// Extracts the rows that a source returned.
+/// Extracts the rows and their format from a sample of a live database table or API response. Fails if there are no rows or the
+/// response is not JSON.
 pub(super) fn found(sample: &ObjectSample) -> Result<FoundRows, Vec<Fault>> {
     let (form, rows) = match &sample.rows {
         SampleRows::Table(header, rows) => {
@@ -66,8 +67,8 @@ pub(super) fn found(sample: &ObjectSample) -> Result<FoundRows, Vec<Fault>> {
     Ok(FoundRows { object: sample.name.clone(), form, rows, key: sample.key.clone() })
 }
 
-/// Returns an error if a response has only an envelope and no rows. Its message is not quoted, because it may contain a
-/// token.
+/// Returns an error if a JSON API response has only a status envelope or an empty list and no rows, and otherwise `None`. The
+/// response's message is not quoted, because it may contain a token.
 fn only_envelope(bytes: &[u8]) -> Option<Fault> {
     let response: Value = serde_json::from_str(String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}')).ok()?;
     let is_of_record =
@@ -95,7 +96,8 @@ fn only_envelope(bytes: &[u8]) -> Option<Fault> {
     Some(fault.expected("rows to learn from").hint(hint))
 }
 
-/// Returns whether there is a matching array that is not nested in another array. An `errors` array does not count.
+/// Returns whether `value` contains an array that satisfies `fits` and is not nested in another array. An `errors` array does
+/// not count.
 fn has_list(value: &Value, fits: fn(&[Value]) -> bool) -> bool {
     match value {
         Value::Array(items) => fits(items),
@@ -104,7 +106,8 @@ fn has_list(value: &Value, fits: fn(&[Value]) -> bool) -> bool {
     }
 }
 
-/// Sets the object's polling options, including the column that tracks changes.
+/// Sets the options with which the hub will poll this table or API endpoint for changes, such as the watermark column. Adds a
+/// to-do note to `part` for each guess or gap.
 pub(super) fn configure_polling(part: &mut SampleTable<'_>, sample: &ObjectSample) {
     let is_table = matches!(sample.rows, SampleRows::Table(..));
     part.form.options.extend(sample.options.clone());
@@ -164,14 +167,16 @@ pub(super) fn configure_polling(part: &mut SampleTable<'_>, sample: &ObjectSampl
     }
 }
 
-/// Returns whether the column's format matches the `since` parameter. The hub sends `since` in the rows' own format. A server
-/// that expects seconds would read milliseconds as the far future and never return rows.
+/// Returns whether `column` is an update time in the same digit format as `example`, a value of the API's `since` parameter.
+/// The hub sends `since` in the rows' own format. A server that expects seconds would read milliseconds as the far future and
+/// never return rows.
 fn matches_since_format(column: &columns::Column, example: &str) -> bool {
     let digits = |time: &str| time.bytes().all(|c| c.is_ascii_digit()).then_some(time.len());
     column.hints(UPDATED) && column.values.iter().all(|value| digits(value) == digits(example))
 }
 
-/// Returns the `watermark_format` for times that consist only of digits.
+/// Returns the `watermark_format` for time values that all have 14, 13, 10 or 8 digits and nothing else, or `None` for other
+/// values.
 fn digit_time_format(values: &[String]) -> Option<&'static str> {
     let digits = |length: usize| values.iter().all(|value| value.len() == length && value.bytes().all(|c| c.is_ascii_digit()));
     match () {

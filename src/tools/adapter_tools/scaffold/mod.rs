@@ -73,7 +73,7 @@ pub struct ScaffoldResult {
     pub no_sample: Option<Fault>,
 }
 
-/// One object of the new adapter.
+/// One source object (table, sheet or API endpoint) of the new adapter.
 pub struct Object {
     pub name: String,
     pub form: FileFormat,
@@ -107,7 +107,8 @@ struct SampleTable<'a> {
     to_do: Vec<&'static str>,
 }
 
-/// Creates the folder `<adapters>/<slug>`.
+/// Generates a draft adapter from a sample into the new folder `<adapters>/<slug>`: `adapter.toml`, a README, mapping scripts,
+/// and synthetic golden samples with their expected output.
 ///
 /// # Errors
 /// Fails if the folder exists, the sample is not recognized, or the dataset is unknown.
@@ -181,7 +182,7 @@ fn write(dir: &FilePath, files: &[(String, Vec<u8>)]) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Reads a sample file, up to a size limit.
+/// Reads a whole sample file. A file larger than `sniff::LIMIT` bytes is rejected.
 ///
 /// # Errors
 /// Fails if the file cannot be read or is too large.

@@ -46,12 +46,13 @@ impl<'a> ScriptDraft<'a> {
         self.columns.iter().filter(|column| !mentions(&text, &path(column))).collect()
     }
 
-    /// Returns the paths of the unused columns that need a human decision.
+    /// Returns the paths of the columns that the draft script does not use and that need a human decision. Line number columns
+    /// are omitted.
     pub(super) fn unmapped(&self) -> Vec<&FieldPath> {
         self.unused().into_iter().filter(|column| !column.surely_counts_lines()).map(|column| &column.path).collect()
     }
 
-    /// Returns the required fields that nothing fills.
+    /// Returns the dataset's required top-level fields for which the draft script has neither a column nor a derived value.
     pub(super) fn missing(&self) -> Vec<&Field> {
         top(self.schema).filter(|field| field.required && self.line(field).is_none()).collect()
     }
@@ -162,7 +163,8 @@ impl<'a> ScriptDraft<'a> {
         }
     }
 
-    /// Returns the script line that writes a field, or `None` if there is no source for it.
+    /// Returns the VRL code that writes `field` of the output record, with a comment on how confident the guess is. Returns
+    /// `None` if no column or derived value can fill it.
     fn line(&self, field: &Field) -> Option<String> {
         let name = field.name();
         let zh = if field.name_zh.is_empty() { String::new() } else { format!(" {}", field.name_zh) };
@@ -201,7 +203,8 @@ impl<'a> ScriptDraft<'a> {
         })
     }
 
-    /// Returns the line for a field that can be derived from the person's ID number or from the adapter itself.
+    /// Returns the VRL line that fills `field` without a column of its own: the person reference from the key, the birth date
+    /// or sex from the resident ID number, or the ID type. Returns `None` for other fields.
     fn derived(&self, field: &Field) -> Option<String> {
         let name = field.name();
         let slot = person(self.schema)?;
@@ -240,7 +243,8 @@ fn is_full(columns: &[Column], column: &Column) -> bool {
     columns.iter().filter(|other| is_outside_arrays(other)).all(|other| filled(other) <= filled(column))
 }
 
-/// Returns the column with a row's last change time or, failing that, any event time.
+/// Returns the column that most likely has a row's last change time or, failing that, any date or time except a birth date.
+/// Returns `None` if there is no such column.
 pub(super) fn change_time_column(columns: &[Column]) -> Option<&Column> {
     let times = |column: &&Column| matches!(column.kind, ColumnType::Time | ColumnType::Date) && !column.hints(BIRTH);
     let mut all: Vec<&Column> = columns.iter().filter(|column| is_outside_arrays(column)).filter(times).collect();

@@ -26,7 +26,8 @@ pub struct ColumnMatch {
 }
 
 impl ColumnMatch {
-    /// Describes the confidence for a script comment.
+    /// Returns `certain`, `likely` or `a guess` for this match, for a script comment. `share` is the percentage of the column's
+    /// values that fit its detected type.
     pub fn confidence(&self, share: usize) -> &'static str {
         match self.score {
             8.. if share >= 95 => "certain",
@@ -67,12 +68,14 @@ pub fn top(schema: &DatasetSchema) -> impl Iterator<Item = &Field> {
     schema.fields.iter().filter(|field| field.pointer.matches('/').count() == 1 && field.filled_by.is_none())
 }
 
-/// Returns the person slot at the top level of the record.
+/// Returns the schema's description of which top-level fields identify a person, such as name and ID number, or `None` if it
+/// has none.
 pub fn person(schema: &DatasetSchema) -> Option<&PersonSlot> {
     schema.persons.iter().find(|slot| slot.object.is_empty())
 }
 
-/// Returns whether a field can be derived from an ID number or from the adapter.
+/// Returns whether a mapping script can fill `field` without a column of its own. That holds for the person's birth date, sex,
+/// reference and ID type.
 fn is_derived(schema: &DatasetSchema, field: &Field) -> bool {
     let of_person = person(schema).is_some_and(|slot| {
         let of = &slot.fields;
@@ -81,7 +84,8 @@ fn is_derived(schema: &DatasetSchema, field: &Field) -> bool {
     of_person || field.name() == "id_type"
 }
 
-/// Returns the best column for each field, using no column twice.
+/// Matches sample columns to the top-level fields of `schema`, and returns the best match by the field's JSON pointer. No
+/// column is used twice, and fields without a good match are omitted.
 pub fn pairs(schema: &DatasetSchema, columns: &[Column]) -> BTreeMap<String, ColumnMatch> {
     let mut all: Vec<ColumnMatch> = Vec::new();
     for field in top(schema) {
@@ -110,18 +114,21 @@ fn rank(pair: &ColumnMatch, columns: &[Column]) -> (i32, bool, bool) {
     (-pair.score, column.hints(HUKOU) != pair.pointer.starts_with("/hukou"), !heading_breaks_tie(pair, column))
 }
 
-/// Returns whether the heading breaks a tie, as 身份证号 does against 受理员身份证号, or 实发金额 against 应发金额.
+/// Returns whether the column's heading gives it priority over equally scored columns: a plain 身份证号 (ID number) over a clerk's,
+/// or 实发金额 (amount paid) over 应发金额 (amount payable).
 fn heading_breaks_tie(pair: &ColumnMatch, column: &Column) -> bool {
     column_subject::is_plain(column) || pair.pointer == "/amount" && column.hints(NET)
 }
 
-/// Returns whether the choice between two matches rested only on column order or, for amounts, on a word in the heading.
+/// Returns whether the column of `other` fits the field as well as that of `chosen`, so that the choice rested only on column
+/// order or, for amounts, on a word in the heading.
 fn is_rival(other: &ColumnMatch, chosen: &ColumnMatch, columns: &[Column]) -> bool {
     let are_amounts = [other, chosen].iter().all(|pair| columns[pair.column].kind == ColumnType::Money);
     rank(other, columns) == rank(chosen, columns) || are_amounts && !heading_breaks_tie(chosen, &columns[chosen.column])
 }
 
-/// Picks the first match for each field whose column is still unused.
+/// Given column matches sorted best first, picks for each field the first match whose column is still unused. Returns them by
+/// the field's JSON pointer.
 pub(super) fn best(ranked: &[ColumnMatch]) -> BTreeMap<String, ColumnMatch> {
     let (mut used, mut found) = (BTreeSet::new(), BTreeMap::new());
     for pair in ranked {
@@ -225,8 +232,8 @@ pub(super) fn is_month(field: &Field) -> bool {
     matches!(field.kind, Kind::String) && (field.name() == "period" || field.name().ends_with("_month"))
 }
 
-/// Scores how well a month column's heading fits a month field. 所属月份 ranks first, because arrears are paid in one month for
-/// another.
+/// Scores from 0 (no fit) to 7 how well a month column's heading fits a month field. For `period`, 所属月份 (month paid for) ranks
+/// first, because arrears are paid in one month for another.
 fn by_month(field: &Field, column: &Column) -> i32 {
     let heading = column.heading().to_uppercase().replace('_', "");
     let is_plain = ["月份", "年月", "NY", "YF", "MONTH", "YEARMONTH", "PAYMONTH"].contains(&heading.as_str());
@@ -238,7 +245,8 @@ fn by_month(field: &Field, column: &Column) -> i32 {
     }
 }
 
-/// Scores how similar the field name and the column heading are.
+/// Scores the similarity of a field's name and a column's heading: 6 if they are nearly equal, 4 if they are similar, and
+/// otherwise 0.
 fn name_similarity(field: &Field, column: &Column) -> i32 {
     let heading = column.heading();
     let column = heading.as_str();

@@ -18,7 +18,8 @@ mod tree;
 /// The size in bytes of a DBF's fixed header, and also of one field descriptor.
 const DBF_HEAD: usize = 32;
 
-/// Renders the rows as a file. `original` supplies the parts that are not rows, such as a DBF header.
+/// Returns the bytes of a file in the format `form` that has `rows` with the columns `names`. `original` is the real sample
+/// file, which supplies the parts that are not rows, such as a DBF header.
 ///
 /// # Errors
 /// Fails if the kit cannot write this format.
@@ -121,7 +122,7 @@ fn padded(bytes: &[u8], length: usize) -> Vec<u8> {
     padded
 }
 
-/// Renders a DBF with the original header and new records.
+/// Returns a DBF file that has the header of the `original` file and `rows` as its records.
 fn dbf(form: &FileFormat, rows: &[Value], original: &[u8]) -> Vec<u8> {
     let at = |offset: usize| usize::from(original.get(offset).copied().unwrap_or_default());
     let header = (at(8) | at(9) << 8).min(original.len());
@@ -155,7 +156,8 @@ fn dbf(form: &FileFormat, rows: &[Value], original: &[u8]) -> Vec<u8> {
     bytes
 }
 
-/// Encodes a field that Visual FoxPro stores in binary. A missing value becomes zeros.
+/// Encodes `text` as a Visual FoxPro binary field with the DBF type code `kind` and `length` bytes. A missing value becomes
+/// zeros. Returns `None` for types that are stored as text.
 fn binary(kind: u8, length: usize, text: &str) -> Option<Vec<u8>> {
     Some(match (kind, length) {
         (b'I', 4) => text.parse::<i32>().unwrap_or_default().to_le_bytes().to_vec(),

@@ -28,7 +28,7 @@ const JUNE: i64 = 1_496_280_600;
 const PHONE: &str = "1390000";
 const CARD: &str = "622202000000";
 
-/// Returns whether this module could have generated the value.
+/// Returns whether `value` looks like a synthetic ID, phone or card number, or is one of the synthetic names.
 pub(super) fn is_synthetic(value: &str) -> bool {
     ["220171", PHONE, CARD].iter().any(|start| value.starts_with(start)) || NAMES.contains(&value)
 }
@@ -51,7 +51,8 @@ impl SyntheticPerson {
         Self { index, birth, number }
     }
 
-    /// Returns the Unix timestamp to use for a column.
+    /// Returns the synthetic value, in Unix seconds, for a timestamp column: the person's birthday for a birth date column, and
+    /// otherwise a day in June 2017.
     fn seconds(&self, column: &Column) -> i64 {
         if column.hints(BIRTH) {
             return self.birth.midnight().assume_offset(CHINA).unix_timestamp();
@@ -64,7 +65,8 @@ impl SyntheticPerson {
     }
 }
 
-/// Returns the row with every value replaced.
+/// Returns a copy of the row `real` in which the values of `columns` are replaced by synthetic values of the same format for
+/// `person`. Known codes and short flags are kept.
 pub(super) fn row(real: &Value, columns: &[Column], person: &SyntheticPerson) -> Value {
     let mut invented = real.clone();
     // A field with an empty name is not a column, so its real value would not be replaced.
@@ -152,7 +154,7 @@ fn credit_code(index: usize) -> String {
     codes.find(|code| uscc::uscc(code).is_ok()).unwrap_or_default()
 }
 
-/// Returns the person's sex in the notation that the column uses.
+/// Returns this synthetic person's sex in the notation that the column uses, or `real` if the column has no value for that sex.
 fn sex_like(real: &str, column: &Column, person: &SyntheticPerson) -> String {
     let list = CodeLists::embedded().get("sex");
     let of = |value: &String| list.and_then(|list| list.find(value)).map(|entry| entry.code == person.sex());
@@ -195,7 +197,8 @@ fn like_date(real: &str, day: Date) -> String {
     formatted
 }
 
-/// Returns a number in the same format: one nonzero digit followed by zeros.
+/// Returns `real` with its first digit replaced by a digit from 1 to 8 chosen by `index`, and its other digits by zeros. All
+/// other characters stay.
 fn digits_like(real: &str, index: usize) -> String {
     let mut first = true;
     let digit = |c: char| match c {
@@ -220,7 +223,8 @@ fn card(index: usize) -> String {
     format!("{body}{}", (10 - sum % 10) % 10)
 }
 
-/// Replaces a key or other string with its leading ASCII capitals and a number. Flags of one or two characters are kept.
+/// Returns a synthetic replacement for a key or free text: its leading ASCII capitals or a placeholder word, followed by the
+/// number `index + 1`. ASCII flags of one or two characters are kept.
 fn plain(real: &str, index: usize) -> String {
     if real.is_ascii() && real.len() <= SHORT {
         return real.to_owned();

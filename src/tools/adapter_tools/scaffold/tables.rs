@@ -125,8 +125,8 @@ pub(super) fn part<'a>(
     Ok(SampleTable { object, form, rows, columns, schema, key, to_do })
 }
 
-/// Returns whether some persons lack the timestamp that the draft requires. The read time is no substitute, because it would
-/// override the date that the row gets later.
+/// Returns whether some persons in the sample have no value in the column that the draft script uses for `occurred_at`. The
+/// read time is no substitute, because it would override the date that the row gets later.
 fn has_undated(all: &[columns::Column]) -> bool {
     // Count ID numbers, because unlike other columns they are empty in a totals row.
     let numbers = all.iter().filter(|column| column.kind == columns::ColumnType::Identity && program::is_outside_arrays(column));
@@ -134,8 +134,8 @@ fn has_undated(all: &[columns::Column]) -> bool {
     program::change_time_column(all).is_some_and(|time| time.zeros == 0 && time.values.len() < persons)
 }
 
-/// Returns whether an amount column may be in fen. Software often stores fen without saying so in the name, while office
-/// staff write yuan.
+/// Returns whether an amount column may be in fen (0.01 yuan): its values are whole numbers and its ASCII name gives no unit.
+/// Software often stores fen without saying so, while office staff write yuan.
 fn may_be_fen(column: &columns::Column) -> bool {
     let are_whole = column.values.iter().all(|value| value.parse::<i64>().is_ok());
     let has_unit = column.in_myriads || column.hints(columns::FEN);
@@ -170,7 +170,8 @@ fn choose<'a>(
     })
 }
 
-/// Returns the leading letters of the file name, in uppercase.
+/// Derives the name of a new source object from the leading ASCII letters of its file name, in uppercase. Returns `ROWS` if
+/// there are none.
 fn object_name(from: &FilePath) -> String {
     let stem = from.file_stem().map(|stem| stem.to_string_lossy().into_owned()).unwrap_or_default();
     let letters: String = stem.chars().take_while(|c| c.is_ascii_alphabetic()).collect();

@@ -14,7 +14,8 @@ const NULLS: [&str; 3] = [NULL, "NULL", "\0"];
 /// The number of leading lines searched for a row of dashes under the header.
 const HEAD: usize = 3;
 
-/// Detects the dialect of a file with this delimiter. Also returns the text with escapes and non-data lines removed.
+/// Detects how a delimited text file writes escapes, quotes, nulls and report decoration. Also returns the text with escapes
+/// and non-data lines removed.
 pub fn read(text: &str, delimiter: u8) -> (Dialect, String) {
     let mut head = text.lines().filter(|line| !line.trim().is_empty()).take(HEAD);
     let report = head.any(|line| line.contains("--") && is_rule(line, delimiter)) || text.lines().any(is_remark);
@@ -33,7 +34,8 @@ pub fn read(text: &str, delimiter: u8) -> (Dialect, String) {
     (Dialect { backslash, quotes: may_enclose || !is_bare, null, report }, bare)
 }
 
-/// Adds the dialect options that differ from their defaults.
+/// Returns `form` with the options `backslash`, `quotes`, `report` and `null` set wherever `dialect` differs from their
+/// defaults.
 pub fn with(mut form: FileFormat, dialect: &Dialect) -> FileFormat {
     for (name, value, default) in
         [("backslash", dialect.backslash, false), ("quotes", dialect.quotes, true), ("report", dialect.report, false)]
@@ -59,7 +61,8 @@ fn has_stray_quote(piece: &str) -> bool {
     inside.is_some_and(|inside| inside.replace("\"\"", "").trim_end_matches('"').contains('"'))
 }
 
-/// Returns whether every backslash could be an escape, and at least one almost certainly is.
+/// Returns whether a delimited file uses backslash escapes: every backslash in `text` could be an escape, and at least one
+/// almost certainly is.
 fn has_escapes(text: &str, delimiter: u8) -> bool {
     let is_edge = |c: Option<char>| c.is_none_or(|c| c == char::from(delimiter) || matches!(c, '\r' | '\n'));
     let (mut from, mut is_sure) = (0, false);
@@ -82,7 +85,8 @@ fn has_escapes(text: &str, delimiter: u8) -> bool {
     is_sure
 }
 
-/// Replaces escapes so that none can end a field. Only the table's shape matters here, not its values.
+/// Replaces each backslash escape with `_` and removes `\N`, so that no escaped delimiter can end a field. Only the table's
+/// shape matters here, not its values.
 fn without_escapes(text: &str) -> String {
     let (mut bare, mut chars) = (String::with_capacity(text.len()), text.chars());
     while let Some(c) = chars.next() {

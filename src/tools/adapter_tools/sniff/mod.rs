@@ -72,7 +72,7 @@ impl FileFormat {
         self
     }
 
-    /// Returns a string option.
+    /// Returns the format option `name`, such as `encoding`, or `None` if it is unset or not a string.
     pub fn option(&self, name: &str) -> Option<&str> {
         self.options.get(name).and_then(Toml::as_str)
     }
@@ -87,7 +87,7 @@ impl FileFormat {
         parse_file_options(&table).map(|files| files.format)
     }
 
-    /// Reads the first rows of the file in this format.
+    /// Decodes up to `MAX_ROWS` valid rows from the file `bytes` in this format, as JSON values.
     ///
     /// # Errors
     /// Fails if the format does not match or no row can be read.
@@ -123,8 +123,8 @@ impl FileFormat {
         Ok(rows)
     }
 
-    /// Records the workbook columns that have merged cells, found by rereading without filling them and comparing with
-    /// `rows`.
+    /// Sets `self.merged` to the workbook columns in which a merged cell spans several rows. It rereads `bytes` without filling
+    /// merged cells and compares the result with `rows`.
     pub(crate) fn note_merged(&mut self, bytes: &[u8], rows: &[Value]) {
         let bare = self.options.contains_key("merged").then(|| self.clone().with("merged", "first").rows(bytes).ok());
         let Some(bare) = bare.flatten() else { return };
@@ -198,12 +198,13 @@ fn distinct(cells: &[String]) -> usize {
     cells.iter().filter(|cell| !cell.is_empty()).collect::<BTreeSet<_>>().len()
 }
 
-/// Returns whether a row contains a word that is common in headers and never occurs in values.
+/// Returns whether a cell ends in 姓名, 名称, 编号 or 序号 (name or number), words that are common in headers and never occur in
+/// values.
 fn has_usual_name(cells: &[String]) -> bool {
     cells.iter().any(|cell| ["姓名", "名称", "编号", "序号"].iter().any(|word| cell.ends_with(word)))
 }
 
-/// Parses a cell as a plausible year.
+/// Parses a cell as a year from 1900 to 2099, or returns `None`.
 fn year(cell: &str) -> Option<u16> {
     cell.parse().ok().filter(|year| (1900..2100).contains(year))
 }
@@ -229,8 +230,8 @@ fn is_header(cells: &[String]) -> bool {
         && names.iter().filter(|cell| cell.trim_end_matches('：').contains('：')).count() * 2 <= names.len()
 }
 
-/// Returns whether the unit is given outside the header, as `单位：万元` above it or `万元` in a row of units. A remark such as
-/// `捐款5万元` does not count.
+/// Returns whether a cell outside the header says that amounts are in 万元 (10,000 yuan) or a similar multiple, as `单位：万元` or a
+/// row of units does. A remark such as `捐款5万元` does not count.
 fn has_myriads(rows: &[Vec<String>], header: &[String]) -> bool {
     let is_unit = |word: &str| matches!(word.trim_start_matches("单位").trim_start_matches("人民币"), "万元" | "亿元" | "千元");
     let mut cells = rows.iter().flatten().map(|cell| nfkc(cell));

@@ -43,7 +43,8 @@ pub fn zip(bytes: &[u8]) -> Option<FileFormat> {
     (0..archive.len()).find_map(|index| member(&mut archive, index, &mut budget))
 }
 
-/// Detects an archive's format from one of its files.
+/// Detects the format of the file at `index` in a zip archive. Returns `None` for a directory, workbook, nested archive,
+/// unknown format, or file that exceeds `budget`.
 fn member<R: Read + std::io::Seek>(
     archive: &mut ZipArchive<R>,
     index: usize,
@@ -64,7 +65,7 @@ fn is_web(bytes: &[u8]) -> bool {
     has_markup_tables(&text) && (start.starts_with("<table") || text.contains("<html") || text.contains("office:spreadsheet"))
 }
 
-/// Returns the format of the first sheet that has a header.
+/// Returns the format of a workbook's first sheet that has a header, or a plain `xlsx` format if no sheet has one.
 fn workbook(bytes: &[u8]) -> FileFormat {
     sheets(bytes).into_iter().next().unwrap_or_else(|| FileFormat::new("xlsx", bytes))
 }
@@ -93,8 +94,8 @@ pub fn sheets(bytes: &[u8]) -> Vec<FileFormat> {
     }
 }
 
-/// Returns the group caption above each column. A unique name is read without its caption, but the caption still shows that
-/// 民族 under 配偶 is the spouse's.
+/// Returns, by column name, the group caption above each column of a two-line header. A unique name is read without its
+/// caption, but the caption still shows that 民族 (ethnicity) under 配偶 (spouse) is the spouse's.
 fn captions(rows: &[Vec<String>], header: &[String]) -> BTreeMap<String, String> {
     let start = |row: &[String]| row.iter().position(|cell| !cell.is_empty());
     let caption = |(at, name): (usize, &String)| {
@@ -109,7 +110,8 @@ fn captions(rows: &[Vec<String>], header: &[String]) -> BTreeMap<String, String>
     header.iter().enumerate().filter_map(caption).collect()
 }
 
-/// Removes a signer's name from the header: a label such as 审核人 followed by a name, with nothing below either in `table`.
+/// Returns the header cells `names` with any signer's name blanked. A signer's name follows a label such as 审核人 (reviewer), and
+/// the rows in `table` have no values below either cell.
 fn without_signer(mut names: Vec<String>, table: &[Vec<String>]) -> Vec<String> {
     let is_empty = |at: usize| table.iter().all(|row| row.get(at).is_none_or(String::is_empty));
     for at in 1..names.len() {

@@ -37,10 +37,10 @@ pub(super) fn has_column_per_person(header: &[String], rows: &[Value]) -> bool {
     named > 2 && named * 2 > names.len() && !names.iter().any(|name| has_names(name))
 }
 
-/// Returns the rows above the first one that describes a person.
+/// Returns the leading `rows` above the first row that has a person's data.
 ///
 /// The header search stops there. Otherwise a later row with only words could be taken for the header, so its values would be
-/// printed and the rows above it skipped. A 女 above a number or next to a 男 is the heading of a count column.
+/// printed and the rows above it skipped. A 女 (female) above a number or next to a 男 (male) is the heading of a count column.
 pub(super) fn rows_before_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
     let is_word = |cell: &String| cell.chars().any(is_ideograph);
     let describes_person = |row: usize| {
@@ -56,8 +56,8 @@ pub(super) fn rows_before_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
     &rows[..(0..rows.len()).position(describes_person).unwrap_or(rows.len())]
 }
 
-/// Returns whether a row has a word for a person above the first column of names. In a later column, such a word may be a
-/// value, such as 本人 in a column of agents.
+/// Returns whether `row` has a heading for a person, such as 申请人 (applicant), above the first column of personal names in
+/// `below`. In a later column, such a word may be a value, such as 本人 (self) in a column of agents.
 fn heads_names(row: &[String], below: &[Vec<String>]) -> bool {
     let has_names = |at: usize| {
         let column = below.iter().filter_map(|other| other.get(at)).filter(|other| !other.is_empty());
@@ -68,8 +68,8 @@ fn heads_names(row: &[String], below: &[Vec<String>]) -> bool {
     !is_named && CAPTIONS.iter().any(|caption| row[first].to_uppercase().ends_with(caption))
 }
 
-/// Returns whether a row of words has a cell that resembles the rest of its column: a name among names, `A001` among `A002`,
-/// or a repeated value.
+/// Returns whether `row` looks like data and not a header, because a cell resembles the rest of its column in `rows`: a name
+/// among names, `A001` among `A002`, or a repeated value.
 fn is_like_others(row: &[String], rows: &[Vec<String>]) -> bool {
     // A year above four-digit amounts must not count as resembling them.
     let shape = |cell: &str| (cell.replace(|c: char| c.is_ascii_digit(), "0"), year(cell).is_some());

@@ -14,7 +14,7 @@ const DELIMITERS: [u8; 5] = [b',', b'\t', b';', b'|', dump::HIVE];
 /// The minimum length at which equal-length lines are treated as fixed-width records.
 const FIXED: usize = 16;
 
-/// Returns the charset name as written in `adapter.toml`.
+/// Guesses the charset of `bytes`, and returns its name as written in `adapter.toml`: `UTF-8`, `UTF-16`, `GBK` or `GB18030`.
 pub fn encoding(bytes: &[u8]) -> &'static str {
     if utf16_encoding(bytes).is_some() {
         return "UTF-16";
@@ -63,7 +63,8 @@ pub fn text(bytes: &[u8]) -> String {
     charset.decode_with_bom_removal(bytes).0.into_owned()
 }
 
-/// Returns the line length if all lines have the same length, as fixed-width records do.
+/// Returns the line length in bytes if the first `MAX_LINES` lines all have the same length of at least `FIXED`, as fixed-width
+/// records do. Otherwise returns `None`.
 pub fn line_length(bytes: &[u8]) -> Option<usize> {
     let lines = || bytes.split(|byte| *byte == b'\n').map(|line| line.strip_suffix(b"\r").unwrap_or(line)).take(MAX_LINES);
     let length = lines().next()?.len();
@@ -107,7 +108,8 @@ impl Table {
     }
 }
 
-/// Detects a delimited table, which may have titles above its header.
+/// Detects the encoding, delimiter, header and trailer of a CSV-like file, which may have titles above its header. Returns
+/// `None` if `bytes` is not such a table.
 pub fn table(bytes: &[u8]) -> Option<FileFormat> {
     let text = text(bytes);
     let trimmed = text.trim_end();

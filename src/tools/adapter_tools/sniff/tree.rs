@@ -15,7 +15,8 @@ const MAX_JSON_DEPTH: usize = 6;
 /// The maximum depth of XML elements, including elements inside rows.
 const MAX_XML_DEPTH: usize = 32;
 
-/// Detects a JSON document that contains an array of objects or is a single object.
+/// Returns the file format if `bytes` is a JSON document with an array of objects or a single object, and otherwise `None`. The
+/// longest array is taken as the rows.
 pub fn json(bytes: &[u8]) -> Option<FileFormat> {
     let text = text(bytes);
     let value: Value = serde_json::from_str(text.trim()).ok()?;
@@ -32,7 +33,8 @@ pub fn json(bytes: &[u8]) -> Option<FileFormat> {
     }
 }
 
-/// Collects the pointer and length of each array of objects that is not inside a row.
+/// Appends to `found` the JSON pointer and length of each array of objects in `value`, searching `depth_left` levels of objects
+/// and never inside arrays. `pointer` is the location of `value`.
 fn lists_of(value: &Value, pointer: String, depth_left: usize, found: &mut Vec<(String, usize)>) {
     match value {
         Value::Array(items) if items.first().is_some_and(Value::is_object) => found.push((pointer, items.len())),
@@ -54,7 +56,8 @@ pub fn ndjson(bytes: &[u8]) -> Option<FileFormat> {
     lines.all(object).then(|| FileFormat::new("ndjson", bytes))
 }
 
-/// Detects an XML document. Its rows are the repeated elements that have children or attributes.
+/// Returns the file format if `bytes` is an XML document with rows, and otherwise `None`. The rows are the repeated elements
+/// that have children or attributes.
 pub fn xml(bytes: &[u8]) -> Option<FileFormat> {
     let text = text(bytes);
     if !text.trim_start().starts_with('<') {

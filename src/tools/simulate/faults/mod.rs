@@ -78,7 +78,7 @@ pub enum DefectKind {
 }
 
 impl DefectKind {
-    /// Returns the name used in `truth/faults.csv`.
+    /// Returns this defect's name in the ground truth file `truth/faults.csv`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::WrongCheckDigit => "wrong_check_digit",
@@ -103,7 +103,7 @@ impl DefectKind {
         }
     }
 
-    /// Returns the rate per 10,000 rows, in systems that can have this defect.
+    /// Returns how many of 10,000 simulated rows get this defect, in source systems that can have it.
     fn rate(self) -> u64 {
         match self {
             Self::ImpossibleDate => IMPOSSIBLE_DATE,
@@ -118,7 +118,8 @@ impl DefectKind {
         }
     }
 
-    /// Returns the outcome that the hub must produce.
+    /// Returns what the hub must do with a row that has this defect: reject it, repair it, or drop it as a duplicate or stale
+    /// version.
     pub fn outcome(self) -> ExpectedOutcome {
         match self {
             Self::OldNumber | Self::LowerCaseX | Self::NumberLeftOut | Self::NameCut | Self::ThousandHectares => {
@@ -153,8 +154,8 @@ pub const STALE: u64 = 30;
 /// Rate per 10,000 elderly persons of a 15-digit ID number.
 pub const OLD_NUMBER: u64 = 600;
 
-/// Randomly picks at most one defect from `offers`, each at its own rate. If the row already has the ID number defect
-/// `recorded`, returns that instead.
+/// Randomly picks at most one defect for a simulated row from `offers`, each at its own rate. If the row already has the ID
+/// number defect `recorded`, returns that instead. `None` means a clean row.
 pub fn plant(recorded: Option<DefectKind>, offers: &[DefectKind], random: &mut Random) -> Option<DefectKind> {
     recorded.or_else(|| offers.iter().copied().find(|kind| random.chance(kind.rate())))
 }

@@ -33,14 +33,16 @@ pub struct RecordingQuirks {
 }
 
 impl RecordedPerson {
-    /// Records a person with a system's quirks and random defects.
+    /// Returns the name and ID number of `who` as a source system with these `quirks` would store them, with random typos and
+    /// omissions.
     pub fn draw(who: &TrueIdentity, quirks: RecordingQuirks, random: &mut Random) -> Self {
         let (name, other_name) = name(&who.name, quirks, random);
         let (number, kind) = number(who, quirks, random);
         Self { name, number, kind, other_name }
     }
 
-    /// Records a person without defects, as needed for persons in planted violations.
+    /// Returns the correct ID number and GBK name of `who` without random defects, as needed for persons on whom a rule
+    /// violation is planted.
     pub fn exact(who: &TrueIdentity) -> Self {
         Self { name: names::in_gbk(&who.name), number: who.number.clone(), kind: None, other_name: false }
     }
@@ -59,7 +61,8 @@ impl RecordedPerson {
         self.kind.is_some_and(|kind| kind.outcome() == ExpectedOutcome::Rejected)
     }
 
-    /// Returns the value for the ground truth column `as_recorded`.
+    /// Describes how the recorded name and ID number differ from the true ones, for the ground truth column `as_recorded`:
+    /// `exact`, or labels such as `no_number;name_variant`.
     pub fn truth_labels(&self) -> String {
         let mut labels = Vec::new();
         if self.number.is_empty() {

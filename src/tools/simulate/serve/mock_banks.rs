@@ -89,8 +89,8 @@ pub struct BankBehaviour {
 const SLOW: u64 = 2000;
 
 impl BankBehaviour {
-    /// Enables exactly one mode: `down`, `slow`, `mistaken`, `twice`, `half` or `learning`. Any other name restores normal
-    /// behaviour.
+    /// Sets the simulated bank's failure mode to `name` (`down`, `slow`, `mistaken`, `twice`, `half` or `learning`) and turns
+    /// off all other modes. Any other name restores normal behaviour.
     pub fn set_mode(&self, name: &str) {
         self.delay.store(if name == "slow" { SLOW } else { 0 }, Ordering::Relaxed);
         let flags = [&self.down, &self.mistaken, &self.twice, &self.half, &self.learning];
@@ -172,7 +172,8 @@ pub fn query_log_path(dir: &Path, code: &str) -> PathBuf {
     dir.join(format!("{code}.ndjson"))
 }
 
-/// Starts a simulated bank that runs as long as the runtime. Returns its URL, which is a free loopback port or a folder.
+/// Starts a simulated bank that answers asset queries for as long as the async runtime runs, and logs them in `dir`. Returns
+/// its URL, which is a free loopback port or a folder.
 ///
 /// # Errors
 /// The folder cannot be written, or no port is free.
@@ -192,7 +193,8 @@ pub async fn start(dir: &Path, code: &str, protocol: BankProtocol, behaviour: Ar
     }
 }
 
-/// Returns the deterministic balance of an ID number at a bank, which tests use as the expected value.
+/// Returns the account balance in yuan that the simulated `bank` reports for the resident ID `number`. It is deterministic, so
+/// tests use it as the expected value.
 pub fn balance(bank: &str, number: &str) -> String {
     let sum = bank.bytes().chain(number.bytes()).fold(7_u64, |sum, byte| (sum * 31 + u64::from(byte)) % 100_003);
     format!("{}.{:02}", sum / 100, sum % 100)

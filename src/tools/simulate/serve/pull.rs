@@ -103,7 +103,8 @@ struct Rows {
     requests: AtomicU64,
 }
 
-/// Serves a system's export in `dir` (the folder given to [`crate::write`]) on `listen`.
+/// Starts a mock of the source system `pull` on `listen`, which serves its simulated rows as paged JSON. `dir` is the output
+/// folder given to [`crate::write`].
 ///
 /// # Errors
 /// The export cannot be read, or the address cannot be bound.
@@ -140,7 +141,8 @@ fn time_of(line: &str, updated: &str) -> Option<i64> {
     }
 }
 
-/// Parses a time in any of the systems' formats into Unix seconds. A plain number is returned as it is.
+/// Parses an RFC 3339 time, or `yyyy-mm-dd hh:mm:ss` in China time, into Unix seconds. A plain integer is returned as it is,
+/// and other text gives `None`.
 pub(super) fn parse_watermark(text: &str) -> Option<i64> {
     if let Ok(number) = text.parse() {
         return Some(number);
@@ -173,7 +175,8 @@ async fn answer(State(rows): State<Arc<Rows>>, headers: HeaderMap, Query(query):
     }
 }
 
-/// Builds the requested page. Returns `None` if a parameter is invalid.
+/// Builds the JSON response with the page of `rows` that the URL `query` asks for. `request` is the request counter, which
+/// seeds the shuffling of the page. Returns `None` if a parameter is invalid.
 fn page(rows: &Rows, query: &HashMap<String, String>, request: u64) -> Option<Response> {
     let number = |name: &str, default: usize| query.get(name).map_or(Some(default), |text| text.parse().ok());
     let (page, size) = (number("page", 1)?, number("size", DEFAULT_PAGE_SIZE)?);

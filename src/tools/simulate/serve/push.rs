@@ -57,8 +57,8 @@ struct Target {
     headers: [&'static str; 3],
 }
 
-/// Pushes a webhook's bodies in `dir` to `base_url` (scheme, host and port). `progress` is called with the number of bodies
-/// queued so far.
+/// Signs and posts a simulated system's request bodies from the simulation folder `dir` to its webhook on the hub at `base_url`
+/// (scheme, host and port). `progress` is called with the number of bodies queued so far.
 ///
 /// # Errors
 /// The file cannot be read, the hub rejects the signature or the URL, or all attempts for a body fail.
@@ -95,8 +95,8 @@ fn client() -> Result<Client, Error> {
     builder.no_proxy().build().map_err(|_| failed("cannot create the HTTP client"))
 }
 
-/// Reads the file line by line into the senders' queues. A full queue applies backpressure, and a failed sender ends the
-/// reading.
+/// Reads request bodies from `path`, one per line, and queues each for a sender, chosen by the entity that the markers in
+/// `about` identify. A full queue applies backpressure, and a failed sender ends the reading.
 async fn feed(
     path: &Path,
     about: &[&str],
@@ -118,7 +118,8 @@ async fn feed(
     Ok(())
 }
 
-/// Picks a body's sender by hashing the values that follow the markers in `about`. Returns `None` if a marker is missing.
+/// Returns the index, below `lanes`, of the sender for `body`. It hashes the values that follow the markers in `about`, so that
+/// bodies about one entity stay in order. Returns `None` if a marker is missing.
 fn lane(body: &[u8], about: &[&str], lanes: usize) -> Option<usize> {
     let body = String::from_utf8_lossy(body);
     let mut digest = Sha256::new();
@@ -141,7 +142,8 @@ async fn sender(target: Target, mut reports: mpsc::Receiver<Vec<u8>>) -> Result<
     Ok(pushed)
 }
 
-/// Sends one body with retries. Returns whether it was accepted, and the number of retries.
+/// Posts one signed body to the hub, with up to `ATTEMPTS` attempts and exponential backoff. Returns whether the hub accepted
+/// it, and the number of retries. A 401, 403 or 404 response, or running out of attempts, is an error.
 async fn deliver(target: &Target, body: &[u8]) -> Result<(bool, u32), Error> {
     let delivery = hex::encode(&Sha256::digest(body)[..16]);
     let mut pause = FIRST_PAUSE;

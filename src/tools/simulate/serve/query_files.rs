@@ -24,7 +24,8 @@ const ANSWER: [usize; 14] = [1, 40, 80, 2, 20, 8, 32, 2, 2, 3, 18, 18, 1, 160];
 const ERROR: [usize; 3] = [1, 8, 60];
 const TRAILER: [usize; 3] = [1, 8, 88];
 
-/// Starts polling the bank's folder until the runtime ends, and returns the folder's URL.
+/// Starts a simulated bank that polls `folder` for request files and writes answer files, until the async runtime ends. Returns
+/// the folder's `file://` URL.
 pub(super) fn start(bank: Arc<Bank>, folder: &Path) -> std::io::Result<String> {
     for name in ["out", "in", "taken"] {
         fs::create_dir_all(folder.join(name))?;
@@ -112,7 +113,8 @@ impl FileBank {
         put(&answer, &answers)
     }
 
-    /// Verifies a request file and returns its queries, or an error code.
+    /// Verifies the hub's request file `bytes`, whose name without extension is `stem`. Returns the fields of each query line,
+    /// or the `CH-` error code to send back.
     fn read(&self, stem: &str, bytes: &[u8]) -> Result<Vec<Vec<String>>, &'static str> {
         let lines: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').collect();
         let [first, details @ .., last] = lines.as_slice() else { return Err("CH-6801") };
@@ -168,7 +170,8 @@ impl FileBank {
         [header, body, self.line(&TRAILER, &["T", &count, ""])].concat()
     }
 
-    /// Builds the answer line for a query, or `None` to omit it. `balance_override` replaces the balance.
+    /// Encodes the simulated bank's answer line for the fields of one query line, or returns `None` if the bank leaves the
+    /// query unanswered. `balance_override` replaces the balance.
     fn answer(&self, query: &[String], balance_override: Option<&str>) -> Option<Vec<u8>> {
         let (name, number, outcome, account) = match self.bank.respond(&query[2], &query[4]) {
             BankResponse::Unavailable | BankResponse::Reject | BankResponse::Later => return None,

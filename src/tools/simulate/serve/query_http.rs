@@ -17,7 +17,8 @@ use serde_json::{Value, json};
 
 use super::mock_banks::{Bank, BankProtocol, BankResponse};
 
-/// Starts serving on a free loopback port, and returns the query URL.
+/// Starts a simulated bank that answers asset queries over HTTP on a free loopback port, and returns the URL to post queries
+/// to.
 pub(super) async fn start(bank: Arc<Bank>) -> std::io::Result<String> {
     let app = Router::new().route("/query", post(query)).with_state(bank);
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;

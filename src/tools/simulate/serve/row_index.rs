@@ -36,7 +36,7 @@ impl RowIndex {
         }));
     }
 
-    /// Sorts the index. Call it after all files have been added.
+    /// Sorts the indexed rows by modification time, which `count` and `read` require. Call it after all files have been added.
     pub(super) fn sort(&mut self) {
         self.rows.sort_unstable();
     }
@@ -46,7 +46,8 @@ impl RowIndex {
         self.after(since).len()
     }
 
-    /// Reads the rows changed after `since` at the positions `wanted`, as far as they exist.
+    /// Reads from disk one page of the rows changed after `since`. `wanted` is a range of positions among those rows in time
+    /// order, and may extend past the last row.
     pub(super) fn read(&self, since: i64, wanted: Range<usize>) -> io::Result<Vec<String>> {
         let locations: Vec<&RowLocation> = self.after(since).iter().skip(wanted.start).take(wanted.len()).collect();
         let mut rows = Vec::with_capacity(locations.len());

@@ -35,7 +35,8 @@ struct Service {
     requests: AtomicU64,
 }
 
-/// Serves a system's export in `dir` (the folder given to [`crate::write`]) on `listen`.
+/// Starts a mock SOAP service on `listen` that serves the simulated records of the source system `slug`. `dir` is the output
+/// folder given to [`crate::write`].
 ///
 /// # Errors
 /// The export cannot be read, or the address cannot be bound.
@@ -45,7 +46,8 @@ pub async fn serve(dir: &Path, slug: &str, listen: SocketAddr) -> Result<MockSer
     MockServer::start(Router::new().route("/", post(answer)).with_state(service), listen).await
 }
 
-/// Indexes the records of all pages by the operation name in each file name.
+/// Indexes the `<row>` elements of the SOAP response files in `folder` by update time. Returns one index per SOAP operation,
+/// whose name starts each file name.
 fn load(folder: &Path) -> Result<HashMap<String, RowIndex>, Error> {
     let mut operations: HashMap<String, RowIndex> = HashMap::new();
     let entries = std::fs::read_dir(folder).and_then(|entries| entries.map(|entry| Ok(entry?.path())).collect());

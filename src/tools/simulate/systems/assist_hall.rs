@@ -45,7 +45,7 @@ pub struct AssistHall {
 }
 
 impl AssistHall {
-    /// Creates the output file.
+    /// Creates the generator for the service hall system, and its output file in the system's folder.
     ///
     /// # Errors
     /// The file cannot be created.

@@ -44,7 +44,7 @@ pub struct AssistOversight {
 }
 
 impl AssistOversight {
-    /// Creates the generator with no workbooks yet.
+    /// Creates the generator for the counties' oversight workbooks. No file is written until `finish`.
     pub fn open(context: SystemContext) -> Self {
         Self { context, counties: BTreeMap::new() }
     }

@@ -39,7 +39,8 @@ pub struct ChildAdoption {
 }
 
 impl ChildAdoption {
-    /// Creates the generator with no pages yet.
+    /// Creates the generator for the adoption and child welfare system, with an empty SOAP page writer for each of its two
+    /// operations.
     pub fn open(context: SystemContext) -> Self {
         let pages = |operation| SoapPageWriter::new(&context.folder, operation);
         let (adoptions, children) = (pages(ADOPTIONS), pages(CHILDREN));
@@ -136,8 +137,8 @@ impl SimulatedSystem for ChildAdoption {
     }
 }
 
-/// Picks the registration date: a weekday within about two years after the child is born and both adopters are thirty.
-/// Returns `None` unless it is in the past.
+/// Picks an adoption's registration date: a weekday within about two years after the child is born and both adopters are
+/// thirty. Returns `None` if that date is not before `today`.
 fn registered(child: &Person, man: &Person, woman: &Person, today: Date, random: &mut Random) -> Option<Date> {
     let thirty = |person: &Person| days_before(person.who.birth, -(30 * 366));
     let first = thirty(man).max(thirty(woman)).max(days_before(child.who.birth, -60));

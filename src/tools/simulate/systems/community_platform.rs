@@ -50,7 +50,8 @@ struct HallRequest {
 }
 
 impl HallRequest {
-    /// Parses the request as the `assist-hall` generator shared it.
+    /// Parses `<number> <item> <date>`, the form in which the `assist-hall` generator shares a person's unfinished service
+    /// request. Returns `None` for other text.
     fn read(text: &str) -> Option<Self> {
         let [number, item, day] = text.split(' ').collect::<Vec<_>>()[..] else { return None };
         let day = model::china::date::cn_date(day).ok()?;
@@ -66,7 +67,7 @@ pub struct CommunityPlatform {
 }
 
 impl CommunityPlatform {
-    /// Creates the output file.
+    /// Creates the generator for the external community service platform, and its output file of webhook bodies.
     ///
     /// # Errors
     /// The file cannot be created.

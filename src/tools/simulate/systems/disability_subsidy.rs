@@ -58,7 +58,7 @@ pub struct DisabilitySubsidy {
 }
 
 impl DisabilitySubsidy {
-    /// Creates the database.
+    /// Creates the generator for the disability subsidy system, and its SQLite database in the system's folder.
     ///
     /// # Errors
     /// The database cannot be created.

@@ -72,7 +72,7 @@ struct Flood<'a> {
 }
 
 impl DisasterReport {
-    /// Creates the generator with no bodies yet.
+    /// Creates the generator for townships' flood reports. It generates and writes them all in `finish`.
     pub fn open(context: SystemContext) -> Self {
         Self { context, bodies: Vec::new(), reentered: FxHashSet::default() }
     }
@@ -148,7 +148,8 @@ impl DisasterReport {
         self.send(body, value, submitted, random);
     }
 
-    /// Queues a body, and sometimes a later duplicate or a stale draft from half an hour earlier.
+    /// Adds a flood report's webhook `body` to the output, and sometimes also a duplicate or a stale draft that arrives later.
+    /// The draft is built from the body's JSON `value`, and dated half an hour before `submitted`.
     fn send(&mut self, body: Body, mut value: Value, submitted: PrimitiveDateTime, random: &mut Random) {
         if body.kind.is_none() && random.chance(REPEAT) {
             let arrives = body.arrives + random.between(1, 2 * MAX_DELAY_SECS);
@@ -185,8 +186,8 @@ impl SimulatedSystem for DisasterReport {
     }
 }
 
-/// Returns the figures when `share` percent of the final damage is known. They pass the checks D1 to D6, so parts never
-/// exceed their whole.
+/// Returns a flood report's figures by indicator code, for when `share` percent of the final damage is known. They pass the
+/// consistency checks D1 to D6, so parts never exceed their whole.
 fn indicators(flood: &Flood<'_>, share: u64) -> Map<String, Value> {
     let affected = flood.affected * share / 100;
     let relocated = affected / 6;
@@ -221,7 +222,7 @@ fn in_thousands(figures: &mut Map<String, Value>, crop: u64) {
     }
 }
 
-/// Builds a JSON number from `units` with `places` decimals, without floating-point arithmetic.
+/// Builds the JSON number `units / 10^places` without floating-point arithmetic. For example, 125 with one place is 12.5.
 fn decimal(units: u64, places: u32) -> Value {
     let scale = 10_u64.pow(places);
     let text = format!("{}.{:0width$}", units / scale, units % scale, width = places as usize);

@@ -46,7 +46,7 @@ struct Notice {
 }
 
 impl Disclosure {
-    /// Creates the daily files.
+    /// Creates the generator for public notices, and one CSV file for each of the last `DAYS` days.
     ///
     /// # Errors
     /// A file cannot be created.
@@ -114,7 +114,8 @@ impl SimulatedSystem for Disclosure {
     }
 }
 
-/// Picks how many days a notice is posted. One in eight is taken down too early (rule R6).
+/// Picks how many days a public notice of a dibao application is posted. One in eight is taken down too early, which violates
+/// supervision rule R6.
 fn days(random: &mut Random) -> i64 {
     if random.chance(1_250) { random.between(3, 5) } else { 7 + random.between(0, 2) }
 }

@@ -98,7 +98,7 @@ struct Request {
 }
 
 impl EconVerify {
-    /// Creates the database.
+    /// Creates the generator for the household asset check system, and its SQLite database in the system's folder.
     ///
     /// # Errors
     /// The database cannot be created.
@@ -147,7 +147,8 @@ impl EconVerify {
         Ok(())
     }
 
-    /// Writes one person's row for each queried provider. The ID number is typed once, so a typo appears in all of them.
+    /// Writes the `hd_item` rows for one household member of an asset check, one for each of two to six providers. The ID
+    /// number is typed once, so a typo appears in all of these rows.
     fn person(&mut self, person: &Person, request: &Request, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
         let recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         let first = random.index(PROVIDERS.len());

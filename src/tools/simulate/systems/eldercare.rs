@@ -48,7 +48,7 @@ pub struct Eldercare {
 }
 
 impl Eldercare {
-    /// Creates the output files.
+    /// Creates the generator for the elder care system, and its output files of care homes and home care orders.
     ///
     /// # Errors
     /// A file cannot be created.
@@ -152,7 +152,7 @@ fn masked(number: &str) -> String {
     format!("{}********{}", number.get(..6).unwrap_or_default(), number.get(14..).unwrap_or_default())
 }
 
-/// Formats a time in UTC or China time at random, as the vendors do.
+/// Formats `day` and `second` (seconds since midnight in China) as RFC 3339, randomly in UTC or China time, as the vendors do.
 fn time(day: Date, second: i64, random: &mut Random) -> String {
     if random.chance(5_000) {
         format!("{}T{}Z", iso_date(day), clock(second - 8 * 3_600))

@@ -65,7 +65,8 @@ struct Payment {
 }
 
 impl FundPayment {
-    /// Creates the generator with no batches yet.
+    /// Creates the generator for payroll files and the banks' return files. Each file is started when its first payment is
+    /// generated.
     pub fn open(context: SystemContext) -> Self {
         Self { context, batches: BTreeMap::new(), sample: Vec::new() }
     }
@@ -167,8 +168,8 @@ fn payment(seed: u64, person: &Person, family: &Family, fen: u64, purpose: &'sta
     Payment { payee, account: person.account.clone(), fen, purpose, month }
 }
 
-/// Returns which violations the rules can detect in a payment: the payee is dead (R1), and the account is someone else's
-/// (R8).
+/// Returns two flags for the violations that the supervision rules can detect in a payment, given the rows exported so far: the
+/// payee is dead (R1), and the account is someone else's (R8).
 fn detectable_violations(person: &Person, payment: &Payment, truth: &GroundTruth) -> [bool; 2] {
     let no = person.who.no;
     let owner = if payment.purpose == "UD" {
@@ -191,7 +192,8 @@ fn alerts(found: [bool; 2], person: &Person, row_ref: &RowRef<'_>, truth: &mut G
     Ok(())
 }
 
-/// Writes the bank's return line for a payment zero, one or two times.
+/// Writes the bank's result for the payment with the line number `serial` to the return file of its payroll `batch`, and logs
+/// the expected alerts in the ground truth. The line is occasionally omitted or written twice.
 fn write_return_line(
     seed: u64,
     batch: &mut Batch,

@@ -79,12 +79,13 @@ struct Cremation {
 }
 
 impl Funeral {
-    /// Creates the generator with no rows yet.
+    /// Creates the generator for the crematoria's daily DBF files. No file is written until `finish`.
     pub fn open(context: SystemContext) -> Self {
         Self { context, days: BTreeMap::new() }
     }
 
-    /// Adds a person's cremation. Returns true if the row is valid and has an ID number.
+    /// Buffers the row for a person's cremation, and sometimes an extra deleted or unidentified row. Returns true if the hub
+    /// will accept the person's row and it has an ID number.
     fn cremate(&mut self, person: &Person, died: Date, family: &Family, random: &mut Random) -> bool {
         let recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         let cremated = days_before(died, -random.between(1, 3));
@@ -172,7 +173,8 @@ impl SimulatedSystem for Funeral {
     }
 }
 
-/// Builds a day's table: all rows in order, followed by the repeated rows.
+/// Builds the DBF table of one day's cremations, with duplicate and stale rows at the end, and logs the rows in the ground
+/// truth. `serials` has each county's last cremation number, and is advanced.
 fn fill(
     file: &str,
     rows: &mut [Cremation],
@@ -210,7 +212,8 @@ fn put(table: &mut Table, file: &str, row: &Cremation, kind: Option<DefectKind>,
     kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
 }
 
-/// Plants at most one defect. Rows that are rejected or repaired are not repeated.
+/// Randomly gives a cremation row an impossible date of death, or marks it to be written again as a duplicate or stale version.
+/// Does nothing if `recorded` already has an ID number defect.
 fn plant(row: &mut Cremation, recorded: &RecordedPerson, died: Date, random: &mut Random) {
     if recorded.kind.is_some() {
         return;
@@ -228,7 +231,8 @@ fn plant(row: &mut Cremation, recorded: &RecordedPerson, died: Date, random: &mu
     }
 }
 
-/// Returns the name of the person who came to the crematorium: another family member, or else a village clerk.
+/// Returns the name of the person who arranged the cremation of `dead`: a living family member, or else an invented village
+/// clerk.
 fn relative(family: &Family, dead: &Person) -> String {
     let other = family.members.iter().find(|member| member.who.no != dead.who.no && member.died.is_none());
     other.map_or_else(

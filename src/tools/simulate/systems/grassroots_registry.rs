@@ -23,7 +23,7 @@ use crate::{
 
 /// The system's slug.
 pub const SLUG: &str = "grassroots-registry";
-/// One unit is generated per this many persons. The real ratio is 2,400, which would leave a demo with too few.
+/// One community or village is generated per this many persons. The real ratio is 2,400, which would leave a demo with too few.
 const PERSONS_PER_UNIT: u64 = 10;
 const COLUMNS: [&str; 10] =
     ["序号", "代码", "名称", "户数", "用房面积", "两委人数", "平均年龄", "大专以上比例", "任期届满", "培训班次 / 人次"];
@@ -34,7 +34,7 @@ pub struct GrassrootsRegistry {
 }
 
 impl GrassrootsRegistry {
-    /// Creates the generator.
+    /// Creates the generator for the counties' workbooks of communities and villages. No file is written until `finish`.
     pub fn open(context: SystemContext) -> Self {
         Self { context }
     }

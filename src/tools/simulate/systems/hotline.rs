@@ -44,7 +44,7 @@ pub struct Hotline {
 }
 
 impl Hotline {
-    /// Creates the output file.
+    /// Creates the generator for call centre events, and its output file of webhook bodies.
     ///
     /// # Errors
     /// The file cannot be created.
@@ -148,7 +148,8 @@ impl SimulatedSystem for Hotline {
     }
 }
 
-/// Returns the steps in arrival order. With `disorder`, the last two are swapped.
+/// Returns the indexes `0..steps` of a call's events in the order in which they reach the hub. With `disorder`, the last two
+/// are swapped.
 fn order(steps: usize, disorder: bool) -> Vec<usize> {
     let mut order: Vec<usize> = (0..steps).collect();
     if disorder {

@@ -73,7 +73,7 @@ pub struct Marriage {
 }
 
 impl Marriage {
-    /// Creates the database.
+    /// Creates the generator for the marriage registry, and its SQLite database in the system's folder.
     ///
     /// # Errors
     /// The database cannot be created.
@@ -102,7 +102,8 @@ impl Marriage {
         Ok(())
     }
 
-    /// Generates recent divorces for some dibao couples, mostly after their case was last reviewed (rule R4).
+    /// Occasionally writes a divorce within the last month for this family's couple, if the family has an active dibao case. It
+    /// is usually later than the case's last review, which violates supervision rule R4.
     fn recent_divorce(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.context.seed, "parted", family.no);
         let Some(head) = family.members.first() else { return Ok(()) };
@@ -184,7 +185,8 @@ impl SimulatedSystem for Marriage {
     }
 }
 
-/// Records the expected R4 alert, once, if a marriage or divorce is later than the last change of an active dibao case.
+/// Adds an expected R4 alert to the ground truth, once per family, if a marriage or divorce on `day` is later than the last
+/// change of the family's active dibao case.
 fn plant_r4_alert(family: &Family, day: Date, truth: &mut GroundTruth) -> Result<(), Error> {
     let head = &family.members[0].who;
     let urban = format!("{}{:010}", family.place.county(), family.no);
@@ -209,7 +211,8 @@ fn wedding(man: &Person, woman: &Person, today: Date, random: &mut Random) -> Op
     (day < days_before(today, 120)).then_some(day)
 }
 
-/// Returns the date of data entry. The system started in 2006, and older records were typed in during its first years.
+/// Returns the date on which a registration made on `day` was entered into the system. The system started in 2006, and older
+/// records were typed in during its first years.
 fn entered(day: Date) -> Date {
     let years = 2006 - day.year();
     if years <= 0 { day } else { skip_weekend(days_before(day, -(i64::from(years) + 1) * 366)) }

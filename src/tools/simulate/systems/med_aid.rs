@@ -59,7 +59,7 @@ struct Bill {
 }
 
 impl MedAid {
-    /// Creates the generator with no pages yet.
+    /// Creates the generator for medical aid settlements, with an empty SOAP page writer.
     pub fn open(context: SystemContext) -> Self {
         let pages = SoapPageWriter::new(&context.folder, SETTLE);
         Self { context, pages }
@@ -206,7 +206,8 @@ impl SimulatedSystem for MedAid {
     }
 }
 
-/// Returns the contract end date: the end of 2017, or of next year if the simulated date is later.
+/// Returns the end of a designated hospital's contract as `yyyymmdd`: the end of 2017 or, if `today` is later, the end of the
+/// following year.
 fn contract_end(today: Date) -> String {
     let year = if today.year() > 2017 { today.year() + 1 } else { 2017 };
     format!("{year}1231")
@@ -216,7 +217,8 @@ fn hospital(county: &str, ordinal: u64) -> String {
     format!("{county}H{:05}", ordinal + 1)
 }
 
-/// Generates a bill below all caps. The aid is the whole remainder for tekun recipients, and 70 % of it for others.
+/// Generates a hospital bill below all caps. Medical aid pays all covered costs left after insurance for `category` 01 (tekun
+/// recipients), and 70 % of them for other categories.
 fn bill(category: &str, random: &mut Random) -> Bill {
     let total = random.between(80_000, 1_500_000);
     let in_scope = total - total / 10 - random.between(0, 9_000);

@@ -42,7 +42,7 @@ pub mod volunteer;
 /// A simulated legacy system that writes records about the families that it knows.
 #[async_trait]
 pub trait SimulatedSystem: Send {
-    /// Processes the next family of the population.
+    /// Generates this system's records about the next family of the population, and logs them in the ground truth.
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error>;
 
     /// Writes the output that had to wait for the last family, and closes the files.

@@ -71,7 +71,7 @@ pub struct ReliefDonation {
 }
 
 impl ReliefDonation {
-    /// Creates the database.
+    /// Creates the generator for disaster relief donations, and its SQLite database in the system's folder.
     ///
     /// # Errors
     /// The database cannot be created.
@@ -151,7 +151,8 @@ fn goods(random: &mut Random) -> (String, String) {
     (lines.join("\n"), worth.to_string())
 }
 
-/// Generates an amount as a float column returns it, sometimes with a tiny rounding error.
+/// Generates a donation in yuan as a float column returns it, sometimes with a tiny rounding error. A `citizen` gives up to
+/// 2,000 yuan, and a company at least 10,000.
 fn money(citizen: bool, random: &mut Random) -> String {
     let yuan = if citizen { 50 * (1 + random.below(40)) } else { 10_000 * (1 + random.below(200)) };
     match random.below(10) {

@@ -86,7 +86,7 @@ pub struct RuralDibao {
 }
 
 impl RuralDibao {
-    /// Creates the database.
+    /// Creates the generator for the rural dibao system, and its SQLite database in the system's folder.
     ///
     /// # Errors
     /// The database cannot be created.
@@ -218,7 +218,7 @@ impl SimulatedSystem for RuralDibao {
     }
 }
 
-/// Returns a village name as typed. One in ten omits "committee": 东安村 for 东安村委会.
+/// Returns a village committee's `name` as a clerk typed it. One time in ten it omits "committee": 东安村 for 东安村委会.
 fn village(name: &str, random: &mut Random) -> String {
     match name.strip_suffix("委会") {
         Some(short) if short.ends_with('村') && random.chance(1_000) => short.to_owned(),

@@ -43,7 +43,7 @@ struct County {
 }
 
 impl RuralWelfare {
-    /// Creates the generator with no workbooks yet.
+    /// Creates the generator for the counties' workbooks of rural welfare centres. No file is written until `finish`.
     pub fn open(context: SystemContext) -> Self {
         Self { context, counties: BTreeMap::new() }
     }
@@ -151,7 +151,7 @@ fn file(county: &str, today: Date) -> String {
     format!("FW_{county}_{}.xlsx", Month::of(today).text())
 }
 
-/// Returns the name of a township's centre, which is the same in the `tekun` system.
+/// Returns the name of a township's care home for the elderly, which is the same in the `tekun` system.
 fn name(township: &str) -> String {
     format!("{}中心敬老院", township.trim_end_matches("办事处"))
 }

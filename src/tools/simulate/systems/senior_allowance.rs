@@ -55,7 +55,8 @@ pub struct SeniorAllowance {
 }
 
 impl SeniorAllowance {
-    /// Creates the full file and the delta files.
+    /// Creates the generator for the old-age allowance system, with its full export file and one delta file for each of the
+    /// last `DELTA_DAYS` days.
     ///
     /// # Errors
     /// A file cannot be created.
@@ -96,7 +97,7 @@ impl SeniorAllowance {
         self.delta_row(person, &row, operation, &recorded, &mut random, truth)
     }
 
-    /// Builds the eight fields that full and delta files share.
+    /// Builds an old-age allowance recipient's CSV row: the first eight columns of `HEADER`, which full and delta files share.
     fn row(
         &self,
         person: &Person,
@@ -126,7 +127,8 @@ impl SeniorAllowance {
         ]
     }
 
-    /// Updates a row for a delta: raises the amount by ten yuan and removes the defects planted for the full file.
+    /// Changes a recipient's `row` from the full export into its later version for a delta file: raises the amount by ten yuan,
+    /// and removes the planted date, division and status defects.
     fn update_for_delta(
         &self,
         row: &mut [String; 8],
@@ -192,7 +194,8 @@ impl SeniorAllowance {
         recorded.kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
     }
 
-    /// Writes two deltas with wrong trailers, dated before the full file.
+    /// Writes two delta files dated before the full export, one with a wrong digest and one with a wrong row count in its
+    /// trailer. The hub must reject both entirely.
     fn write_bad_trailer_files(&self, truth: &mut GroundTruth) -> Result<(), Error> {
         for (days_earlier, trailer) in [(2, Trailer::WrongDigest), (1, Trailer::WrongCount)] {
             let day = days_before(self.start.today, DELTA_DAYS + days_earlier);

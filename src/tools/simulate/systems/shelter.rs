@@ -33,7 +33,7 @@ pub struct Shelter {
 }
 
 impl Shelter {
-    /// Creates the generator with no pages yet.
+    /// Creates the generator for the rescue stations' admissions, with an empty SOAP page writer.
     pub fn open(start: SystemContext) -> Self {
         let pages = SoapPageWriter::new(&start.folder, OPERATION);
         Self { start, pages }

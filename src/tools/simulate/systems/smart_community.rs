@@ -67,7 +67,7 @@ struct Event<'a> {
 }
 
 impl SmartCommunity {
-    /// Creates the output files.
+    /// Creates the generator for smart community events, and one output file of webhook bodies per vendor.
     ///
     /// # Errors
     /// A file cannot be created.
@@ -131,7 +131,7 @@ fn lines(start: &SystemContext, file: &'static str) -> Result<LineWriter, Error>
     if file.ends_with(".gbk") { LineWriter::create_gbk(&start.folder, file) } else { LineWriter::create(&start.folder, file) }
 }
 
-/// Returns the index of the vendor that serves a family's community, if any.
+/// Returns the index in `DIALECTS` of the vendor that serves a family's urban community, or `None` if no vendor does.
 fn dialect(family: &Family) -> Option<usize> {
     DIVISIONS.iter().position(|prefix| family.place.urban && family.place.code.starts_with(prefix))
 }

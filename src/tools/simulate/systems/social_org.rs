@@ -62,7 +62,7 @@ pub struct SocialOrg {
 }
 
 impl SocialOrg {
-    /// Creates the database.
+    /// Creates the generator for the registry of social organisations, and its SQLite database in the system's folder.
     ///
     /// # Errors
     /// The database cannot be created.
@@ -143,7 +143,7 @@ impl SimulatedSystem for SocialOrg {
     }
 }
 
-/// Returns the code of a different county.
+/// Returns a county code other than `county`, for planting a social credit code that names the wrong registry (rule R9).
 fn other_register(county: &str) -> &'static str {
     if county == "220105" { "220104" } else { "220105" }
 }

@@ -50,7 +50,8 @@ pub struct Tekun {
 }
 
 impl Tekun {
-    /// Creates the generator with no tables yet.
+    /// Creates the generator for the tekun (extreme poverty support) system. Its archive of DBF files is not written until
+    /// `finish`.
     pub fn open(start: SystemContext) -> Self {
         Self { start, counties: BTreeMap::new() }
     }
@@ -120,7 +121,7 @@ impl SimulatedSystem for Tekun {
     }
 }
 
-/// Returns the archive's name, such as `TK201707.ZIP`.
+/// Returns the file name of the tekun system's export archive for the month of `today`, such as `TK201707.ZIP`.
 fn archive(today: time::Date) -> String {
     format!("{OBJECT}{}.ZIP", Month::of(today).text())
 }

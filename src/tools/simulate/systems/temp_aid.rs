@@ -62,7 +62,7 @@ pub struct TempAid {
 }
 
 impl TempAid {
-    /// Creates the database.
+    /// Creates the generator for the temporary aid system, and its SQLite database in the system's folder.
     ///
     /// # Errors
     /// The database cannot be created.

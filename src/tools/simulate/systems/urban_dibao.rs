@@ -66,7 +66,7 @@ struct Case<'a> {
 }
 
 impl UrbanDibao {
-    /// Creates the database.
+    /// Creates the generator for the urban dibao system, and its SQLite database in the system's folder.
     ///
     /// # Errors
     /// The database cannot be created.
@@ -206,8 +206,9 @@ impl UrbanDibao {
         kind.map_or(Ok(()), |kind| truth.fault(&row_ref, kind))
     }
 
-    /// Returns a payment's status flag and modification time. All of a county's payments for one month change in the same
-    /// second.
+    /// Returns the `PAY_FLAG` and modification time of a family's payment from `months_ago`. The flag is `0` for the current
+    /// month, `3` if the bank returned it, and otherwise `2`. A county's payments with the same month and flag all change in
+    /// the same second.
     fn pay_state(&self, case: &Case<'_>, head: &Person, months_ago: i32) -> (&'static str, String) {
         let month = Month::of(self.start.today).before(months_ago);
         let second: i64 = case.family.place.county()[4..].parse().unwrap_or(0);
@@ -248,7 +249,8 @@ impl SimulatedSystem for UrbanDibao {
     }
 }
 
-/// Returns a division code as recorded: usually twelve digits, and sometimes nine or six.
+/// Randomly shortens a 12-digit division code as this system stores it: usually unchanged, and sometimes cut to the township's
+/// nine digits or the county's six.
 fn division(code: &str, random: &mut Random) -> String {
     let digits = match random.below(100) {
         0..90 => 12,
@@ -258,7 +260,8 @@ fn division(code: &str, random: &mut Random) -> String {
     code.get(..digits).unwrap_or(code).to_owned()
 }
 
-/// Picks a modification time. A fifth of the rows come from nightly imports, all at 02:00:00.
+/// Picks a row's modification time, roughly within the 400 days before `today`, as `yyyymmddhh24miss`. A fifth of the rows come
+/// from nightly imports, all at 02:00:00.
 fn modified(today: Date, random: &mut Random) -> String {
     let day = days_before(today, random.between(1, 400));
     let import = random.chance(2_000);
@@ -266,7 +269,7 @@ fn modified(today: Date, random: &mut Random) -> String {
     if import { stamp(Month::of(day).day(1), 7_200) } else { stamp(day, second) }
 }
 
-/// Formats a time as `yyyymmddhh24miss`.
+/// Formats `day` and `second`, the seconds since midnight, as `yyyymmddhh24miss`.
 fn stamp(day: Date, second: i64) -> String {
     format!("{}{:02}{:02}{:02}", compact(day), second / 3_600, second / 60 % 60, second % 60)
 }

@@ -35,7 +35,7 @@ pub struct VeteransBenefit {
 }
 
 impl VeteransBenefit {
-    /// Creates the generator with no files yet.
+    /// Creates the generator for veterans' benefits. Each county's file is started with its first veteran.
     pub fn open(start: SystemContext) -> Self {
         Self { start, counties: BTreeMap::new() }
     }
@@ -90,7 +90,8 @@ impl SimulatedSystem for VeteransBenefit {
     }
 }
 
-/// Returns the monthly benefit in fen, roughly following the 2017 tables.
+/// Returns a veteran's monthly benefit in fen for the `veteran_type` code `category`, roughly following the 2017 tables. The
+/// disability `grade`, 1 to 10, matters only for category 11.
 fn amount(category: &str, grade: u64) -> u64 {
     match category {
         "11" => 55_000 + (10 - grade) * 42_000,

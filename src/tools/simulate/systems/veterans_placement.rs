@@ -36,7 +36,7 @@ pub struct VeteransPlacement {
 }
 
 impl VeteransPlacement {
-    /// Creates the weekly files.
+    /// Creates the generator for discharged soldiers' placements, and one CSV file for each of the last `WEEKS` weeks.
     ///
     /// # Errors
     /// A file cannot be created.

@@ -37,7 +37,7 @@ pub struct Volunteer {
 }
 
 impl Volunteer {
-    /// Creates the output file.
+    /// Creates the generator for volunteers' service records, and its output file in the system's folder.
     ///
     /// # Errors
     /// The file cannot be created.

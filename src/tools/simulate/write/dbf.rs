@@ -43,7 +43,8 @@ impl Table {
         Self { fields, records: 0, body: Vec::new() }
     }
 
-    /// Adds a record and returns its 1-based number. Overlong text is truncated by bytes, as FoxPro does.
+    /// Adds a DBF record with one value per field, marked as deleted if `deleted` is set, and returns its 1-based number.
+    /// Overlong text is truncated by bytes, as FoxPro does.
     pub fn push(&mut self, values: &[String], deleted: bool) -> u64 {
         self.body.push(if deleted { b'*' } else { b' ' });
         for (field, value) in self.fields.iter().zip(values) {
@@ -63,7 +64,7 @@ impl Table {
         u64::from(self.records)
     }
 
-    /// Writes the file, with `day` in its header.
+    /// Writes the table to `path` as a DBF file, with `day` as the last update date in its header.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -71,7 +72,7 @@ impl Table {
         std::fs::write(path, self.bytes(day, code_page)).map_err(Error::file(path))
     }
 
-    /// Returns the content of the file.
+    /// Returns the table as the bytes of a DBF file, with `day` as the last update date in its header.
     pub fn bytes(&self, day: Date, code_page: CodePage) -> Vec<u8> {
         let mut bytes = self.header(day, code_page);
         bytes.extend_from_slice(&self.body);

@@ -23,7 +23,8 @@ pub struct Record {
 }
 
 impl Record {
-    /// Starts a record of type `H`, `D` or `R`.
+    /// Starts a fixed-width record whose first byte is its type `kind`: `H` for a header, `D` for a payment or `R` for a bank's
+    /// result.
     pub fn new(kind: char) -> Self {
         Self::default().text(&kind.to_string(), 1)
     }
@@ -42,7 +43,7 @@ impl Record {
         self.text(&format!("{value:0width$}"), width)
     }
 
-    /// Pads the record with spaces to the batch record length and appends CRLF.
+    /// Returns the record's bytes, padded with spaces and ending in CRLF, `RECORD` bytes in all.
     pub fn end(self) -> Vec<u8> {
         self.line(RECORD - 2)
     }
@@ -54,7 +55,7 @@ impl Record {
     }
 }
 
-/// Returns whether truncating to `width` bytes would split a two-byte character.
+/// Returns whether truncating `value`, encoded in GBK, to `width` bytes would split a two-byte character.
 pub fn cuts_character(value: &str, width: usize) -> bool {
     let mut length = 0;
     for character in value.chars() {
@@ -79,7 +80,8 @@ pub struct BatchFile {
 }
 
 impl BatchFile {
-    /// Starts a batch that will be written to `path`.
+    /// Creates a writer for a payroll or bank return file at `path`, with a placeholder for its header. The file is created on
+    /// the first flush.
     pub fn new(path: PathBuf) -> Self {
         Self { path, buffer: vec![b' '; RECORD], details: 0, fen: 0 }
     }
@@ -89,7 +91,7 @@ impl BatchFile {
         self.path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default()
     }
 
-    /// Adds a detail record and returns its line number. The header is line 1.
+    /// Adds a detail record, adds its amount `fen` to the file's total, and returns its line number. The header is line 1.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -172,7 +174,7 @@ fn append(path: &Path, buffer: &mut Vec<u8>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the path of a batch file in a folder.
+/// Returns `<folder>/<prefix><batch>.txt`, the path of a payroll or bank return file. `batch` is the payroll's batch number.
 pub fn batch_path(folder: &Path, prefix: &str, batch: &str) -> PathBuf {
     folder.join(format!("{prefix}{batch}.txt"))
 }

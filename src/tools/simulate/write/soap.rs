@@ -80,7 +80,8 @@ impl SoapPageWriter {
     }
 }
 
-/// Renders one response page.
+/// Renders the SOAP response of `operation` for the 1-based page `number`. `records` is the page's `<row>` elements as XML, and
+/// `total` is the row count of all pages.
 pub fn page(operation: &str, number: usize, total: &str, records: &str) -> String {
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\

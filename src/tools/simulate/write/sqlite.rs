@@ -41,7 +41,7 @@ impl Buffer {
         self.rows.push(row);
     }
 
-    /// Returns whether the buffer should be written.
+    /// Returns whether the buffer has enough rows (four `INSERT` statements' worth) that it should be written to the database.
     pub fn full(&self) -> bool {
         self.rows.len() >= ROWS * 4
     }

@@ -40,7 +40,7 @@ impl Tables {
         Ok(Self { tables, database, buffers, dump })
     }
 
-    /// Adds a row to the table with this index.
+    /// Writes a row to the SQL dump and buffers it for the SQLite file. `table` is an index into the tables given to `create`.
     ///
     /// # Errors
     /// The SQL dump cannot be written.

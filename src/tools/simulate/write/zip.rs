@@ -46,8 +46,8 @@ impl Archive {
         Ok(())
     }
 
-    /// Builds the fields that the local header and the central directory share, from "version needed" to "extra field
-    /// length".
+    /// Builds the zip header fields that a member's local header and the central directory share, from "version needed" to
+    /// "extra field length". `sizes` has the compressed and then the original size.
     fn fields(crc: u32, sizes: [u32; 2], name: &[u8]) -> Vec<u8> {
         // No flags, so the name's encoding is undeclared.
         let mut fields = vec![20, 0, 0, 0];

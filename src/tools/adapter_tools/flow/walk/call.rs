@@ -33,7 +33,8 @@ impl Walker {
         result(&name, &arguments)
     }
 
-    /// Records the fields that a call reads and the code list it translates them with.
+    /// Adds to the analysis which source fields a call of the function `name` receives and reads and, for `code`, which code
+    /// list translates them.
     fn note_call(&mut self, name: &str, arguments: &[Argument], span: &Range<usize>) {
         let list = (name == "code").then(|| argument(arguments, "list", 0)).flatten();
         if let Some((_, list, list_span)) = list {
@@ -57,7 +58,8 @@ impl Walker {
         }
     }
 
-    /// Analyzes a call with a closure, whose body runs for each item or field of the first argument.
+    /// Analyzes a call of the VRL function `name` with a closure, such as `for_each`, and returns the shape of its result. The
+    /// closure's `block` runs for each item or field of the first argument, and `names` are its parameters.
     fn closure(&mut self, name: &str, arguments: &[Argument], names: Vec<String>, block: Block) -> Shape {
         let collection = arguments.first().map(|(_, shape, _)| shape.clone()).unwrap_or_default();
         let value = if collection.items.is_empty() { collection.field(ANY) } else { collection.item() };
@@ -107,7 +109,7 @@ fn argument<'a>(arguments: &'a [Argument], name: &str, position: usize) -> Optio
     arguments.iter().find(|(keyword, ..)| keyword.as_deref() == Some(name)).or_else(|| arguments.get(position))
 }
 
-/// Returns the shape of a call's result.
+/// Returns what is statically known about the result of calling the VRL function `name` with these arguments.
 fn result(name: &str, arguments: &[Argument]) -> Shape {
     let first = arguments.first().map(|(_, shape, _)| shape.clone()).unwrap_or_default();
     let second = arguments.get(1).map(|(_, shape, _)| shape.clone()).unwrap_or_default();

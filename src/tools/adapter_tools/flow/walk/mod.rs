@@ -22,7 +22,7 @@ const META: &str = "%";
 
 type Variables = BTreeMap<String, Shape>;
 
-/// Analyzes a whole script.
+/// Interprets a parsed mapping script abstractly, and returns which source fields it reads and which outputs it may produce.
 pub(super) fn walk(program: Program) -> DataFlow {
     let mut walker = Walker { flow: DataFlow::default(), variables: Variables::new(), control: Vec::new() };
     walker.variables.insert(ROW.to_owned(), Shape::source(FieldPath::default()));
@@ -87,7 +87,7 @@ impl Walker {
         }
     }
 
-    /// Evaluates an expression and marks its value as used, not just passed along.
+    /// Returns the shape of an expression's value, and marks the source fields that the value copies as read by the script.
     fn used(&mut self, expr: Node<Expr>) -> Shape {
         let span = range(&expr);
         let shape = self.expr(expr);
@@ -182,7 +182,8 @@ impl Walker {
         shape
     }
 
-    /// Attributes a value that no field flows into to the fields in the enclosing conditions.
+    /// If `shape` is a constant, adds the source fields of the enclosing `if` conditions to its `chosen_by`, since they decide
+    /// which constant is used.
     fn attribute_to_conditions(&self, shape: &mut Shape) {
         if shape.from.is_empty() && shape.fields.is_empty() && shape.items.is_empty() {
             shape.chosen_by.extend(self.control.iter().flatten().cloned());

@@ -82,7 +82,8 @@ fn names(path: &OwnedValuePath) -> Vec<String> {
     path.segments.iter().map(name).collect()
 }
 
-/// Returns the variable and path that an assignment writes to.
+/// Returns the name of the variable that an assignment writes to and the path inside it. Returns `None` for `_` and for
+/// unsupported targets.
 fn assignment_target(target: &AssignmentTarget) -> Option<(String, Vec<String>)> {
     match target {
         AssignmentTarget::Noop => None,

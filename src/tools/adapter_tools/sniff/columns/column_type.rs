@@ -58,7 +58,8 @@ impl ColumnType {
 /// A test of whether a value may be of a given type.
 type Fits<'a> = &'a dyn Fn(&str) -> bool;
 
-/// Returns the first type that enough values match, with the percentage that match.
+/// Infers a column's type, such as ID number or date, from the format of its values and from its name. Also returns the
+/// percentage of its values that match that type.
 pub(super) fn infer_type(column: &Column) -> (ColumnType, usize) {
     if column.values.is_empty() {
         return (ColumnType::Blank, 0);
@@ -103,7 +104,8 @@ pub(super) fn infer_type(column: &Column) -> (ColumnType, usize) {
     by_name(column, &share)
 }
 
-/// Infers the types that the values alone do not reveal.
+/// Infers a column's type when the value format alone does not reveal it, mostly from the column's name, and returns it with
+/// the percentage of matching values. `share` gives the percentage of values that pass a test.
 fn by_name(column: &Column, share: &dyn Fn(Fits<'_>) -> usize) -> (ColumnType, usize) {
     if column.hints(NUMBER) && share(&identity_like) >= MIN_MATCH_PERCENT {
         // Invalid ID numbers should be rejected later, not cause the column to be misclassified.

@@ -73,7 +73,8 @@ impl Column {
         UPDATED.0.iter().any(|word| name.starts_with(word.trim_end_matches('_')) && !["BGSJ", "变更"].contains(word))
     }
 
-    /// Returns whether the column's name matches a hint.
+    /// Returns whether the column's name contains one of the keywords, or ends with one of the suffixes, of `hint_set`,
+    /// ignoring case.
     pub fn hints(&self, hint_set: Hint) -> bool {
         let name = self.heading().to_uppercase();
         hint_set
@@ -124,8 +125,8 @@ impl Column {
     }
 }
 
-/// Returns whether a Unix timestamp is midnight in China or UTC, given `hour` units per hour. Length is no guide, because
-/// birth timestamps and birth certificate numbers can both have any number of digits.
+/// Returns whether `value` is a Unix timestamp at midnight in China or UTC. `hour` is 3,600 for seconds or 3,600,000 for
+/// milliseconds. Length is no guide, because birth timestamps and birth certificate numbers can both have any number of digits.
 fn is_midnight(value: &str, hour: i64) -> bool {
     let fits = |count: i64| count != 0 && count % hour == 0 && matches!((count / hour).rem_euclid(24), 0 | 15 | 16);
     value.parse::<i64>().is_ok_and(fits) && date::cn_date(value).is_err()

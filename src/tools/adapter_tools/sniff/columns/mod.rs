@@ -43,7 +43,8 @@ pub struct Column {
     pub caption: String,
 }
 
-/// Returns every column of the rows, in order of first appearance.
+/// Returns every column of the JSON `rows`, including nested fields, with its values and inferred type, in order of first
+/// appearance.
 pub fn of(rows: &[Value]) -> Vec<Column> {
     let mut paths = Vec::new();
     for row in rows {
