@@ -36,13 +36,14 @@ impl TrustAnchors {
     }
 }
 
-/// The signed positions of one chain: sequence number to hash.
+/// The signed positions of one ledger hash chain: a map from row number to the signed hash of that row.
 #[derive(Default)]
 pub(super) struct SignedPositions(BTreeMap<i64, String>);
 
 impl SignedPositions {
-    /// Loads the signed positions that cover the rows in `(after, last]`, up to the next signed position, because hashes
-    /// alone can be forged. Returns `None` if there is no such position, or if one has an invalid signature.
+    /// Loads the signed row hashes of a ledger chain that cover the row numbers `(after, last]`, up to the first signed row at
+    /// or after `last`, because unsigned hashes can be forged. Returns `None` if there is no such row, or if a signature is
+    /// invalid.
     pub async fn around(
         store: &Store,
         trusted: &TrustAnchors,
@@ -65,12 +66,13 @@ impl SignedPositions {
         Ok(Some(marks))
     }
 
-    /// Returns the last signed sequence number.
+    /// Returns the highest row number that has a signed hash, or 0 if there is none.
     pub fn end(&self) -> i64 {
         self.0.last_key_value().map_or(0, |(end, _)| *end)
     }
 
-    /// Adds a signed position. With conflicting hashes no row matches, so that a root cannot override a validly signed head.
+    /// Adds the signed `hash` of ledger row number `seq`. If a different hash was already added for that row, no hash matches
+    /// any more, so that a daily root cannot override a validly signed chain head.
     pub fn mark(&mut self, seq: i64, hash: String) {
         let agrees = self.0.get(&seq).is_none_or(|existing| *existing == hash);
         self.0.insert(seq, if agrees { hash } else { String::new() });
@@ -105,22 +107,23 @@ pub(super) struct ChainChecker<'a> {
 }
 
 impl<'a> ChainChecker<'a> {
-    /// Starts after the row with this sequence number and hash.
+    /// Creates a checker for the ledger rows that follow row number `seq`, whose hash is `hash`.
     pub fn starting_after(chain: &'a str, marks: &'a SignedPositions, seq: i64, hash: &str) -> Self {
         Self { chain, marks, seq, previous_hashes: vec![hash.to_owned()], broken: None }
     }
 
-    /// Skips ahead to the row with this sequence number and hash.
+    /// Moves the checker to ledger row number `seq` with this `hash`, without checking the rows in between.
     pub fn skip_to(&mut self, seq: i64, hash: &str) {
         (self.seq, self.previous_hashes) = (seq, vec![hash.to_owned()]);
     }
 
-    /// Ends the current run of invalid rows, if any, and returns its error.
+    /// Ends the current range of consecutive invalid ledger rows and returns one error for it, or `None` if no range is open.
     pub fn end_of_break(&mut self) -> Option<Fault> {
         self.broken.take().map(|broken| broken.fault(self.chain))
     }
 
-    /// Checks the next row and returns whether it is valid.
+    /// Checks the next ledger row, and returns whether its row number and hash follow from the previous row and agree with the
+    /// signed hashes.
     pub fn passes(&mut self, line: &LedgerRow) -> bool {
         let mut report = Report::default();
         self.step(line, &mut report);

@@ -21,10 +21,11 @@ use db::{
 use errors::{Code, Fault};
 use telemetry::log::redact_numbers;
 
-/// There is no gap, or it is not certain yet.
+/// No records are missing, or they may still arrive, so nothing was written off.
 pub const NOT_WRITTEN_OFF: Code = Code::new(8107);
 
-/// Writes off a system's gap on one day as lost, and returns the number of records.
+/// Writes off as lost the records that a source system sent on `date` but that never reached a router. Appends a ledger entry
+/// with the operator (`who`) and reason, and returns the number of records written off.
 ///
 /// # Errors
 /// [`NOT_WRITTEN_OFF`], or the database failed.
@@ -66,8 +67,8 @@ pub async fn write_off(
 pub struct LateArrivals(Vec<BalanceRow>);
 
 impl LateArrivals {
-    /// Reduces the write-off of rows that are unchanged since the previous call. Two samples are needed, because routers
-    /// count a batch just before its source does.
+    /// Reduces the written-off count of reconciliation rows whose lost records arrived after all, if the row is unchanged since
+    /// the previous call. Two samples are needed, because routers count a batch just before its source does.
     ///
     /// # Errors
     /// The database failed.
@@ -81,8 +82,9 @@ impl LateArrivals {
     }
 }
 
-/// Fails unless the gap is certain: a hub is running to count the queues, no reread is open, and no records are waiting.
-/// Queues do not show whose records they hold.
+/// Fails unless the missing records of a source system can no longer arrive: a hub must be running to count the queues, the
+/// system must not be rereading its data, and no records of any system may be queued, because queues do not show whose records
+/// they hold.
 async fn ensure_gap_is_certain(store: &Store, system: &str) -> Result<(), Error> {
     if !process::list(store).await?.iter().any(Process::is_alive) {
         return Err(not_written_off("no hub is running to count the queued records".to_owned(), "start the hub first"));

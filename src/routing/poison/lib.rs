@@ -50,7 +50,8 @@ pub struct PoisonTracker {
 }
 
 impl PoisonTracker {
-    /// Loads the ids of the poison messages already identified at this stage.
+    /// Creates the tracker of a pipeline stage such as `route`, and loads the ids of its known poison messages. `child` is the
+    /// command that tries suspect messages in a child process, or `None` to skip that step.
     pub async fn open(store: &Store, stage: &'static str, child: Option<&probe::ProbeCommand>) -> Result<Self, Error> {
         let known_poison = repository::message_ids(store, &poison_stage(stage)).await?;
         Ok(Self { store: store.clone(), stage, probe: child.cloned(), known_poison, uncounted: None })
@@ -66,7 +67,8 @@ impl PoisonTracker {
         error.is_infrastructure_error()
     }
 
-    /// Counts another attempt for every redelivered message. Returns the batch index and attempt count of each suspect.
+    /// Increments the stored attempt count of every redelivered message. Returns the batch index and attempt count of each
+    /// suspected poison message: one that has reached `PROBE_FROM_ATTEMPT` or is already known as poison.
     async fn suspects(&self, batch: &[Received]) -> Result<Vec<(usize, i64)>, Error> {
         let redelivered: Vec<&str> =
             batch.iter().filter(|received| received.redelivered).map(|received| received.id.as_str()).collect();
@@ -94,7 +96,8 @@ pub struct BatchTriage<'a> {
 }
 
 impl<'a> BatchTriage<'a> {
-    /// Counts another attempt for every redelivered message, and probes the suspects in a child process.
+    /// Increments the attempt count of every redelivered message, and tries the suspected poison messages in a child process.
+    /// Messages that crash the child are marked and stored as poison.
     pub async fn of(tracker: &'a mut PoisonTracker, batch: &[Received]) -> Result<Self, Error> {
         let suspects = tracker.suspects(batch).await?;
         // Always probe known poison messages before handling them, however far database failures have raised their attempt
@@ -125,9 +128,9 @@ impl<'a> BatchTriage<'a> {
         Ok(())
     }
 
-    /// Splits a batch into parts that are handled and settled in sequence. A part with suspects may hold one message more
-    /// than the number of suspects that succeeded before it. Each crash thus halves the messages ahead of the poison message,
-    /// until it is first and alone.
+    /// Splits a batch of `length` messages into index ranges that are handled and acknowledged in sequence. A range with
+    /// suspected poison messages may hold one message more than the number of suspects that succeeded before it. Each crash
+    /// thus halves the messages ahead of the poison message, until it is first and alone.
     pub fn parts(&self, length: usize) -> Vec<Range<usize>> {
         let mut parts = Vec::new();
         let (mut start, mut succeeded) = (0, 0);
@@ -145,14 +148,16 @@ impl<'a> BatchTriage<'a> {
         parts
     }
 
-    /// Returns the maximum size of a part that contains this message, as long as no suspect has succeeded.
+    /// Returns how many messages may be handled together with the message at this batch index, itself included, until a
+    /// suspected poison message has succeeded. The limit shrinks as its attempts grow, and is `usize::MAX` for a message with
+    /// few attempts.
     fn max_part_size(&self, index: usize) -> usize {
         let attempts = self.suspects.get(&index).copied().unwrap_or_default();
         SPLIT_THRESHOLDS.iter().rev().find(|(from, _)| attempts >= *from).map_or(usize::MAX, |(_, size)| *size)
     }
 
-    /// Counts an attempt if the part is a single isolated suspect, and marks it as poison after too many crashes. Call this
-    /// before handling a part.
+    /// Call this before handling the range `part` of a batch. If the range is one suspected poison message that must be handled
+    /// alone, counts an attempt for it, and marks it as poison after `MAX_ISOLATED_CRASHES` crashes.
     pub async fn begin_part(&mut self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
         if !self.is_alone(part) || self.tracker.uncounted.take_if(|id| *id == batch[part.start].id).is_some() {
             return Ok(());
@@ -171,7 +176,8 @@ impl<'a> BatchTriage<'a> {
         Ok(())
     }
 
-    /// Takes back an isolated message's attempt if the database error was unrelated to it. Call this when a part fails.
+    /// Call this when handling the range `part` of a batch fails. If it is one isolated suspect message and the database error
+    /// is unrelated to it, decrements its attempt count again.
     ///
     /// Outages, full disks, missing tables or permissions, and key changes never count against a record, however long they
     /// last. Any other failure may be caused by the record, and counts like a crash.
@@ -197,13 +203,13 @@ impl<'a> BatchTriage<'a> {
         self.poison.insert(index, fault);
     }
 
-    /// Returns the error with which the message at this batch index must be parked, if it is a poison message.
+    /// Returns the error with which to dead-letter the message at this batch index, or `None` if it is not a poison message.
     pub fn poison_fault(&self, index: usize) -> Option<&Fault> {
         self.poison.get(&index)
     }
 
-    /// Deletes the attempt counts of a handled part. A message that was parked as poison keeps that mark, so that it is
-    /// probed first when it is replayed after a fix.
+    /// Deletes the stored attempt counts of the messages in the handled range `part` of a batch. A message that was
+    /// dead-lettered as poison keeps that mark, so that it is first tried in a child process when it is replayed after a fix.
     pub async fn clear_attempts(&self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
         let tracker = &*self.tracker;
         let (mut counted, mut cleared) = (Vec::new(), Vec::new());

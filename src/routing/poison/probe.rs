@@ -41,7 +41,8 @@ impl ProbeCommand {
         fatal
     }
 
-    /// Returns how many bodies a new child processed before it died, or `None` if it did not start.
+    /// Feeds the message bodies in order to a new child process. Returns how many it processed before it died or timed out, or
+    /// `None` if it did not start.
     async fn count_survived(&self, bodies: &[&[u8]]) -> Option<usize> {
         let mut child = Command::new(&self.program)
             .args(&self.arguments)

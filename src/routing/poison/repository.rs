@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use db::{Error, Store};
 
-/// Returns the ids of all messages that have a count at this stage.
+/// Returns the ids of all messages that have a stored attempt count at this pipeline stage.
 pub(crate) async fn message_ids(store: &Store, stage: &str) -> Result<FxHashSet<String>, Error> {
     let rows = store.read("SELECT message_id FROM attempt WHERE stage = $1", &[stage.into()]).await?;
     Ok(rows.iter().map(|row| row.text(0)).collect())
@@ -33,7 +33,7 @@ pub(crate) async fn undo_attempt(store: &Store, stage: &str, id: &str) -> Result
     store.write(sql, &[id.into(), stage.into()]).await.map(drop)
 }
 
-/// Deletes the counts of these messages at both stages.
+/// Deletes the attempt counts of these messages under both stage names in `stages`.
 pub(crate) async fn delete_attempts(store: &Store, ids: &[&str], stages: [&str; 2]) -> Result<(), Error> {
     if ids.is_empty() {
         return Ok(());

@@ -16,7 +16,8 @@ pub const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The message processing of a consumer. It returns verdicts and never acknowledges messages itself.
 #[async_trait]
 pub trait Handler: Send {
-    /// Processes a part of a batch, commits the result, and returns the verdict for each message.
+    /// Processes the messages in the range `part` of a batch and commits the result. Returns each delivery tag with the
+    /// decision to acknowledge or requeue it. `trial` identifies the poison messages.
     async fn handle(
         &mut self,
         batch: &[Received],

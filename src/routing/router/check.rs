@@ -16,7 +16,8 @@ use model::{
 };
 use telemetry::log::redact_numbers;
 
-/// Parses and validates one message. The item's outcome is `Open` if it is valid.
+/// Parses one message and validates its record against the schema. The item's outcome is `Open` (still to be routed) if it is
+/// valid, and `Rejected` with the errors otherwise.
 pub(crate) fn check(body: &Bytes, registry: &SchemaRegistry) -> Item {
     match parse(body) {
         Ok(event) => {
@@ -28,7 +29,8 @@ pub(crate) fn check(body: &Bytes, registry: &SchemaRegistry) -> Item {
     }
 }
 
-/// Runs all processing of a message that could crash the process. Used by the poison message probe.
+/// Parses and validates a message and applies the data-sharing agreements, discarding the result. The poison message probe
+/// calls this in a child process to see whether the message causes a crash.
 pub fn try_one(body: Vec<u8>, registry: &SchemaRegistry, agreements: &Agreements, today: time::Date) {
     let item = check(&Bytes::from(body), registry);
     if matches!(item.outcome, RouteOutcome::Open) {
@@ -64,8 +66,9 @@ pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
     if faults.is_empty() { Ok(event) } else { Err(faults) }
 }
 
-/// Returns the names of invalid attributes. They appear in lists, reconciliation and the ledger, so their format must leave
-/// no room for personal data. They must also be short enough for a database index.
+/// Returns the names of the event's CloudEvents attributes that have an invalid format. Attributes appear in lists,
+/// reconciliation and the ledger, so their format must leave no room for personal data. They must also be short enough for a
+/// database index.
 fn malformed_attributes(event: &Event) -> Vec<&'static str> {
     let slug = |text: &str| {
         (1..=64).contains(&text.len()) && text.bytes().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-')

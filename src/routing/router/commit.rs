@@ -13,7 +13,8 @@ use identity::index::reassign::{self, late};
 use ledger::{Entry, arrival, chain::Chain, outstanding, repository::arrival::Outcome, source_counts};
 use model::{clock, event::Event};
 
-/// Commits the outcomes of a batch. `lookup` marks when its persons were resolved. No message is acknowledged before this
+/// Commits the outcomes of a routed batch in one transaction: counters, latest versions, dead letters and ledger entries.
+/// Retries once on a conflict. `lookup` marks when the batch's persons were looked up. No message is acknowledged before this
 /// returns.
 pub(crate) async fn commit(
     router: &Router,
@@ -85,7 +86,8 @@ async fn try_commit(
     tx.commit().await
 }
 
-/// Adds withdrawals to the source-side reconciliation counts, because no source counted them.
+/// Adds withdrawals (deletions that the hub generates for partners) to the reconciliation counts of their source system and
+/// day, because no source counted them.
 async fn count_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
     let mut days: BTreeMap<(&str, &str), i64> = BTreeMap::new();
     for item in decided.iter().filter(|item| item.withdraws.is_some()) {
@@ -97,7 +99,8 @@ async fn count_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> 
     Ok(())
 }
 
-/// Closes the replayed dead letters, which now count under their new occurrence, and releases those waiting behind them.
+/// Closes the dead letters that this batch replayed, which reconciliation now counts under the replay's occurrence id. Releases
+/// the dead letters waiting behind them with the same partition key, and returns the ledger entries to append.
 async fn close_dead_letters(tx: &mut Tx, decided: &[&Item]) -> Result<Vec<Entry>, Error> {
     let replayed: Vec<_> = decided.iter().filter_map(|item| Some((item, item.dead_letter.as_ref()?))).collect();
     if replayed.is_empty() {
@@ -121,7 +124,7 @@ async fn count(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
     arrival::count_routed(tx, &records).await
 }
 
-/// Records which persons each dispatched event refers to, using the keys that its receivers get.
+/// Stores a link from each dispatched event to each person that it mentions, using the person keys that were sent to partners.
 async fn link_events_to_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> {
     let dispatched = decided.iter().filter(|item| matches!(item.outcome, RouteOutcome::Dispatched(_)));
     let named = dispatched.flat_map(|item| {
@@ -130,7 +133,8 @@ async fn link_events_to_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Er
     reassign::record_mentions(tx, named.collect()).await
 }
 
-/// Returns the person references of redelivered records, which may have been dispatched before.
+/// Returns each person mentioned by a redelivered and dispatched record, because an earlier attempt may already have sent that
+/// record to partners.
 fn redelivered_persons<'a>(decided: &[&'a Item]) -> Vec<late::RetriedMention<'a>> {
     let mut mentions = Vec::new();
     for item in decided.iter().filter(|item| item.redelivered && !item.copies().is_empty()) {

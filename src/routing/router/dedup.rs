@@ -20,7 +20,7 @@ use model::{
 };
 use versions::latest;
 
-/// The latest accepted version of an object.
+/// The latest accepted version of a record.
 struct LatestVersion {
     sequence: i64,
     content_key: String,
@@ -28,15 +28,16 @@ struct LatestVersion {
     ordinal: i64,
 }
 
-/// The stored state of a batch's objects, occurrences and partition keys.
+/// The deduplication state of a batch: latest record versions, occurrence ids already counted, and dead letters by partition
+/// key.
 #[derive(Default)]
 pub(crate) struct BatchState {
     latest: FxHashMap<String, LatestVersion>,
-    /// The ordinal of the newest dead letter of these keys, or 0 if they have none.
+    /// The ordinal of the newest dead letter with one of the batch's partition keys, or 0 if there is none.
     newest_ordinal: i64,
-    /// The case state of each object that has one.
+    /// The case state of each record that has one, by record id.
     states: FxHashMap<String, cases::CaseState>,
-    /// Objects whose latest version is stored only as a hash, or in a damaged pack.
+    /// The ids of records whose latest version is stored only as a hash, or in a damaged compressed block.
     hash_only: FxHashSet<String>,
     /// For payments: the highest known sequence below that of the latest version.
     previous_sequences: FxHashMap<String, i64>,
@@ -46,8 +47,8 @@ pub(crate) struct BatchState {
     parked: FxHashSet<String>,
 }
 
-/// Loads the state of a batch in one query. More are needed only if a key has dead letters, or a bank response is dated before
-/// its payment.
+/// Loads the deduplication state of a batch in one query: latest record versions and occurrence ids already counted. More
+/// queries are needed only if a partition key has dead letters, or a bank response is dated before its payment.
 pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<BatchState, Error> {
     let records: Vec<_> = items.iter().map(|item| (&item.event, item.object.as_str())).collect();
     let stored = repository::batch_states(store, &records).await?;
@@ -77,7 +78,8 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<BatchState,
     Ok(batch_state)
 }
 
-/// Decides, in batch order, which records are new versions.
+/// Compares each record, in batch order, with its latest version and updates `state`. New versions stay `Open`. The others are
+/// marked as already counted, duplicate, stale or rejected, or are parked behind a dead letter with the same partition key.
 pub(crate) fn deduplicate(items: &mut [Item], state: &mut BatchState) {
     state.seen.reserve(items.len());
     state.latest.reserve(items.len());
@@ -130,15 +132,15 @@ pub(crate) fn deduplicate(items: &mut [Item], state: &mut BatchState) {
     }
 }
 
-/// Returns the outcome for a record whose key is blocked by a dead letter.
+/// Returns the `Parked` outcome for a record that must wait behind an earlier dead letter with the same partition key.
 pub(crate) fn blocked_outcome() -> RouteOutcome {
     let hint = "it is routed once the earlier record is replayed or discarded";
     RouteOutcome::Parked(Fault::new(BLOCKED_BY_EARLIER, "an earlier record with the same key is dead-lettered").hint(hint))
 }
 
 impl BatchState {
-    /// Returns whether this occurrence was dead-lettered and has since been replayed. It now counts under the occurrence of its
-    /// replay instead.
+    /// Returns whether this publication of the event (its `occurrence`) was dead-lettered and has since been replayed.
+    /// Reconciliation then counts it under the occurrence id of its replay instead.
     fn was_replayed(&self, event: &Event) -> bool {
         let dead_letters = self.dead_letters.of_event(event.partitionkey.as_str(), event.id.as_str());
         dead_letters
@@ -146,13 +148,14 @@ impl BatchState {
             .any(|dead_letter| dead_letter.state == "replayed" && dead_letter.occurrence == event.occurrence.as_str())
     }
 
-    /// Returns the dead letter that this record is a replay of.
+    /// Returns the dead letter that this event is a replay of, or `None` if it is not a replay.
     fn replayed_dead_letter(&self, event: &Event) -> Option<KeyedDeadLetter> {
         let dead_letters = self.dead_letters.of_event(event.partitionkey.as_str(), event.id.as_str());
         dead_letters.iter().find(|dead_letter| replay_occurrence(&event.id, &dead_letter.occurrence) == event.occurrence).cloned()
     }
 
-    /// Checks a new version of a case against its previous state. Findings are attached to the record and stored with its batch.
+    /// Checks a new version of a case record, such as an assistance application, against its previous workflow state, and
+    /// updates that state. Anomalies are attached to the item as flags and quality warnings, and stored with its batch.
     fn check_case_transition(&mut self, item: &mut Item) {
         let (object, event) = (&item.object, &mut item.event);
         if event.is_deletion() {
@@ -172,15 +175,16 @@ impl BatchState {
         self.states.extend(state.map(|state| (object.clone(), state)));
     }
 
-    /// Returns whether a backfilled record is still its object's latest version. A later duplicate does not count, because it is
-    /// delivered to nobody.
+    /// Returns whether a backfilled record (a stored version that is being resent to a partner) still has the content and
+    /// county of its latest version. A later duplicate does not make it stale, because duplicates are delivered to nobody.
     fn is_latest(&self, Item { event, object, .. }: &Item) -> bool {
         self.latest.get(object).is_some_and(|version| {
             latest::strip_redelivery_marker(&version.content_key) == event.content_key() && !event.moves_from(version.area)
         })
     }
 
-    /// Compares a record with its object's latest version. Returns the outcome, and whether the object already had a version.
+    /// Compares a record with its latest version, and remembers it in the batch state if it is newer. Returns the outcome
+    /// (`Open` for a new version), and whether the record already had a version.
     fn check_version(&mut self, Item { event, object, dead_letter, ordinal, .. }: &Item) -> (RouteOutcome, bool) {
         let incoming = LatestVersion {
             sequence: event.sequence,

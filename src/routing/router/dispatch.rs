@@ -21,8 +21,9 @@ use model::{
 };
 use telemetry::trace;
 
-/// Determines the receivers of every open record and returns their messages in order. A record without any receiver is
-/// parked, and blocks later records with its key in this and following batches.
+/// Applies the data-sharing agreements to every record still to be routed, sets its outcome, and returns the messages for its
+/// partners in order. A record that no partner may receive is dead-lettered, and blocks later records with its partition key in
+/// this and following batches.
 pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdings, today: Date) -> Vec<Ordered> {
     let mut held: FxHashSet<PartitionKey> = FxHashSet::default();
     let mut messages: Vec<Ordered> = Vec::with_capacity(items.len());
@@ -77,8 +78,8 @@ pub(crate) fn dispatch(items: &mut [Item], router: &Router, holdings: &mut Holdi
     messages
 }
 
-/// Publishes a batch's copies, and dead-letters records with a copy too large for the bus. Returns `false` if cancelled
-/// first.
+/// Publishes a batch's messages for partners and awaits the confirms. Records with a message too large for the bus are marked
+/// for dead-lettering instead. Returns `false` if cancelled before publishing finished.
 pub(crate) async fn publish(
     bus: &dyn Bus,
     items: &mut [Item],
@@ -95,7 +96,8 @@ pub(crate) async fn publish(
     }
 }
 
-/// Parks records with a copy above the size limit, and later records with the same keys. Returns the remaining messages.
+/// Marks for dead-lettering the records with a message in `left` above `limit` bytes, and later records with the same partition
+/// key. Drops their withdrawals, and returns the messages that can still be published.
 fn park_oversized(items: &mut [Item], withdrawals: &mut Vec<Item>, mut left: Vec<Ordered>, limit: usize) -> Vec<Ordered> {
     let large: FxHashMap<String, usize> =
         left.iter().filter(|one| !one.fits(limit)).map(|one| (one.message.id.clone(), one.message.body.len())).collect();
@@ -126,14 +128,15 @@ fn park_oversized(items: &mut [Item], withdrawals: &mut Vec<Item>, mut left: Vec
     left
 }
 
-/// Returns the delivery ids of a record's copies and of the withdrawals that it causes.
+/// Returns the delivery ids of a record's messages to partners: its copies, and the withdrawals (deletions of earlier copies)
+/// that it causes.
 fn deliveries(item: &Item) -> impl Iterator<Item = &str> {
     item.copies().iter().map(|copy| &copy.delivery).chain(item.withdrawn.values()).map(DeliveryId::as_str)
 }
 
-/// Extracts the data needed for the commit while the record is in the CPU cache, and frees the record unless a projection needs
-/// it. A parsed record takes several times its serialised size, and thousands would stay in memory while waiting for bus and
-/// database.
+/// Extracts the values that the supervision rules need while the record is in the CPU cache, and frees the parsed record unless
+/// a projection needs it. A parsed record takes several times its serialised size, and thousands would stay in memory while
+/// waiting for bus and database.
 fn release_record(item: &mut Item, router: &Router) {
     item.fact = supervise::fact(item, &router.hash);
     if !router.projections.iter().any(|projection| projection.follows(item.event.dataset_name())) {

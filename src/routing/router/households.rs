@@ -51,7 +51,8 @@ fn name(event: &Event) -> FamilyRef {
     (event.system(), event.data.record["household_ref"].as_str().unwrap_or(&event.subject).to_owned())
 }
 
-/// Extracts the family from a record of the `household` dataset.
+/// Extracts the head and members from a record of the `household` dataset. Returns `None` if the head has no person key or the
+/// member list is missing.
 fn family(event: &Event) -> Option<Family> {
     let (system, reference) = name(event);
     let record = event.data.record.as_object()?;

@@ -6,7 +6,8 @@ use telemetry::{
     record,
 };
 
-/// Counts the outcomes of a batch. It is called after the commit, so that a retried batch counts once.
+/// Adds the routing outcomes of a batch to the metrics, by source system. Call it after the commit, so that a retried batch
+/// counts once.
 pub(super) fn record_outcomes(items: &[Item]) {
     record::routed(items.iter().map(|item| (item.event.system(), outcome_label(&item.outcome))));
 }

@@ -48,7 +48,7 @@ pub(super) async fn run(router: Arc<Router>, partition: u16, cancel: Cancellatio
     }
 }
 
-/// Consumes until cancelled or until the consumer fails.
+/// Routes batches from one partition's queue until cancelled. Returns the error text if the setup or the consumer fails.
 async fn session(router: &Router, partition: u16, cancel: &CancellationToken) -> Result<(), String> {
     let text = |error: &dyn std::error::Error| error.to_string();
     let chain = Chain::open(&router.store, &format!("router.{partition}"), Arc::clone(&router.keys.ledger))
@@ -135,7 +135,8 @@ async fn route(
     Ok(items)
 }
 
-/// Parks a poison message without fully parsing it, because parsing may be what crashes.
+/// Returns an item that dead-letters a poison message with `fault`. Reads only the event attributes, because parsing the record
+/// may be what crashes.
 fn parked_poison_item(received: &Received, fault: &Fault) -> Item {
     let event = attributes_of(&received.body).unwrap_or_else(|| placeholder_event(&received.body));
     Item::new(event, &received.body, RouteOutcome::Parked(fault.clone()))

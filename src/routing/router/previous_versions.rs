@@ -12,9 +12,9 @@ use versions::latest;
 /// Maximum number of stored versions to parse at once. A parsed record takes several times its serialised size.
 pub(super) const STEP: usize = 256;
 
-/// Returns the batch index of each new or stale record that `is_wanted`, with a summary of the version that was current when it
-/// arrived. That is the stored version, or an earlier one in the batch. A record is omitted if it follows a deletion or its
-/// previous version was not stored.
+/// Returns the batch index of each new or stale record that `is_wanted`, with the result of `summarise` for the version that
+/// was current when the record arrived: the stored version, or an earlier one in the batch. A record is omitted if it follows a
+/// deletion or its previous version was not stored.
 pub(super) async fn versions<T: Clone>(
     router: &Router,
     items: &[Item],
@@ -42,7 +42,8 @@ pub(super) async fn versions<T: Clone>(
     Ok(versions)
 }
 
-/// Returns the person references in a version, in the order of the person index's results.
+/// Returns one person index query for each person that the event's record mentions, in the order of the index's results.
+/// Returns none if the schema is unknown.
 pub(super) fn person_references(event: &Event, registry: &SchemaRegistry) -> Vec<PersonQuery> {
     let queries = registry.get(&event.dataschema).map(|schema| person_queries(event, schema));
     queries.into_iter().flatten().map(|(.., query)| query).collect()

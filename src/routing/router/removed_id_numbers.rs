@@ -9,7 +9,8 @@ use db::Error;
 use identity::index::ClearedNumber;
 use model::{event::Event, schema::SchemaRegistry};
 
-/// Reports removed ID numbers to the person index. Call it after the records' persons are resolved.
+/// Tells the person index about resident ID numbers that a record's previous version had and its new version lacks. Covers only
+/// person records and records that affect benefit entitlement. Call it after the batch's person keys are filled in.
 pub(super) async fn report_removed(router: &Router, items: &[Item]) -> Result<(), Error> {
     let registry = &router.registry;
     let is_new = |item: &Item| matches!(item.outcome, RouteOutcome::Open) && !item.event.is_deletion();
@@ -26,8 +27,8 @@ pub(super) async fn report_removed(router: &Router, items: &[Item]) -> Result<()
     if emptied.is_empty() { Ok(()) } else { router.index.emptied(&emptied).await }
 }
 
-/// Returns whether the record is a person or affects entitlement. Persons count because cases and households may refer to
-/// them only by a register's reference.
+/// Returns whether the event is a person record or belongs to a dataset that affects benefit entitlement. Person records count
+/// because cases and households may name a person only by a source register's reference.
 fn affects_entitlement(event: &Event) -> bool {
     event.dataset_name() == "person" || ENTITLING.contains(&event.dataset_name())
 }

@@ -8,7 +8,7 @@ use versions::latest::WITHOUT_BODY;
 pub(crate) enum StoredState<'a> {
     /// A router has already counted this occurrence.
     Counted { occurrence: &'a str },
-    /// The latest version of an object.
+    /// The latest version of a record.
     Latest {
         object: &'a str,
         content_key: &'a str,
@@ -16,7 +16,7 @@ pub(crate) enum StoredState<'a> {
         case_state: &'a str,
         area: i64,
         ordinal: i64,
-        /// Whether the version is stored only as a hash, or in a damaged pack.
+        /// Whether the version is stored only as a hash, or in a damaged compressed block.
         is_hash_only: bool,
     },
     /// This partition key has router dead letters, in any state.
@@ -44,7 +44,8 @@ impl StoredStates {
     }
 }
 
-/// Looks up the occurrences, objects and partition keys of a batch. Each record comes with its object id.
+/// Loads in one query which events of a batch were already counted, the latest version of each record, and which partition keys
+/// have dead letters. Each event is paired with the id that all versions of its record share.
 pub(crate) async fn batch_states(store: &Store, records: &[(&Event, &str)]) -> Result<StoredStates, Error> {
     let keys = Arg::rows(records.iter().map(|(event, object)| (&event.occurrence, object, &event.partitionkey)));
     let sql = format!(

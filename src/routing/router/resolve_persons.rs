@@ -18,7 +18,8 @@ const PROXIES: [&str; 3] = ["agent_key", "guardian_key", "signer_key"];
 /// because a compatible schema version cannot change `x-person`.
 const DOCUMENT: &str = "document_id_number";
 
-/// Fills the person keys into all open records. The keys are committed when this returns.
+/// Fills the person keys (the hub's ids for persons) and household keys into all records that are still to be routed. With
+/// `ResolveMode::New`, also updates the person index, except from backfilled records. The keys are committed when this returns.
 pub(crate) async fn resolve(
     items: &mut [Item],
     mode: ResolveMode,
@@ -69,7 +70,8 @@ async fn persons(
     Ok(())
 }
 
-/// Builds a person query for each location in the record that describes a person.
+/// Builds a person index query for each location in the record that describes a person. Returns each query with the schema's
+/// definition of that location and its JSON pointer.
 pub(super) fn person_queries<'s>(event: &Event, schema: &'s DatasetSchema) -> Vec<(&'s PersonSlot, String, PersonQuery)> {
     let mut queries = Vec::new();
     for slot in &schema.persons {
@@ -103,8 +105,8 @@ fn person_query(event: &Event, slot: &PersonSlot, pointer: &str, object: &Map<St
     })
 }
 
-/// Renames a quality remark's field from the index's `number` or `name` to the record's own dotted path, without array
-/// indexes.
+/// Renames the field of a data quality remark from the person index's `number` or `name` to the record's own dotted path,
+/// without array indexes. `pointer` is the JSON pointer of the person in the record.
 fn with_record_field(remark: Quality, slot: &PersonSlot, pointer: &str) -> Quality {
     let record_field = match remark.field.as_str() {
         "number" => slot.fields.number.as_deref(),

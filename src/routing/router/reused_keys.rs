@@ -49,8 +49,9 @@ struct EventIdentity {
     total: Value,
 }
 
-/// Flags the later-arriving of two records that share a key but describe different events. The flag names the version that
-/// lost. That is the flagged record itself if it is older, as when past years are loaded after the current one.
+/// Flags the later-arriving of two records that share a source key but describe different real-world events, such as two
+/// marriages. The flag names the version that is no longer current. That is the flagged record itself if it is older, as when
+/// past years are loaded after the current one.
 pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Error> {
     let identity = |event: &Event| EventIdentity::of(event, &router.registry);
     let (mut replaced, mut late) = (Vec::new(), Vec::new());
@@ -88,7 +89,7 @@ pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Erro
     Ok(())
 }
 
-/// Returns the ids of the events that were once the latest version of their object.
+/// Returns the event ids of those `items` that were once the latest version of their record.
 async fn formerly_current(store: &Store, items: Vec<&Item>) -> Result<BTreeSet<String>, Error> {
     if items.is_empty() {
         return Ok(BTreeSet::new());
@@ -132,8 +133,8 @@ impl EventIdentity {
     }
 }
 
-/// Returns the names and ID numbers in a record. Names are compared phonetically, because corrections change their spelling.
-/// Placeholder names are omitted, because the person may be identified later.
+/// Returns the names and resident ID numbers of the persons in a record. Names are returned in phonetic form, because
+/// corrections change their spelling. Placeholder names are omitted, because the person may be identified later.
 fn names_and_numbers(event: &Event, registry: &SchemaRegistry) -> BTreeSet<String> {
     let phonetic = |text: Option<String>| text.filter(|text| nameless(text).is_none()).map(|text| name::sound(&text));
     person_references(event, registry).into_iter().flat_map(|person| [phonetic(person.name), person.number]).flatten().collect()

@@ -6,8 +6,8 @@ use model::{cases, china::keyed_hash::KeyedHash};
 use settings::keys::Keys;
 use versions::facts::{self, Fact, alert};
 
-/// Extracts the supervision facts from a dispatched record. Returns `None` for a backfilled record, whose facts are already
-/// stored.
+/// Extracts the supervision fact (the values that the fraud rules read) from a dispatched record. Returns `None` if no rule
+/// uses the dataset, or for a backfilled record, whose fact is already stored.
 pub(super) fn fact(item: &Item, hash: &KeyedHash) -> Option<Fact> {
     if item.event.backfill.is_some() {
         return None;
@@ -15,7 +15,8 @@ pub(super) fn fact(item: &Item, hash: &KeyedHash) -> Option<Fact> {
     Some(Fact { is_first: !item.is_update, ..Fact::of(&item.event, &item.object, item.subjects(), hash)? })
 }
 
-/// Stores the facts and alerts of dispatched records, and the alerts of stale versions, in the batch's transaction.
+/// Stores the supervision facts (the values that the fraud rules read) of dispatched records, and raises alerts for flagged
+/// records, including stale versions. Runs in the batch's transaction.
 pub(super) async fn store_findings(tx: &mut Tx, keys: &Keys, decided: &[&Item]) -> Result<(), Error> {
     let dispatched = || decided.iter().filter(|item| matches!(item.outcome, RouteOutcome::Dispatched(_)));
     let new_facts: Vec<&Fact> = dispatched().filter_map(|item| item.fact.as_ref()).collect();
@@ -27,8 +28,9 @@ pub(super) async fn store_findings(tx: &mut Tx, keys: &Keys, decided: &[&Item]) 
     alert::file(tx, &alerts).await
 }
 
-/// Returns the alert ids for illegal state transitions that this record itself makes. If such an alert was closed, that
-/// concerned an earlier transition. Transitions in the case history are excluded, because every later version repeats them.
+/// Returns the alert ids for illegal case state transitions that this version itself makes, so that closed alerts with these
+/// ids, which concerned an earlier transition, can be reopened. Transitions in the case history are excluded, because every
+/// later version repeats them.
 fn new_illegal_transitions(item: &Item) -> Vec<String> {
     let steps = item.flags.iter().filter(|flag| flag.code == cases::ILLEGAL_STEP && flag.field == "status");
     steps.map(|flag| id_of(flag, &item.object)).collect()

@@ -18,8 +18,8 @@ pub(super) const ENTITLING: [&str; 4] = ["assistance-case", "household", "welfar
 /// The final states of a case or entitlement, in which nobody expects aid from it.
 const ENDED: [&str; 5] = ["NOT_ACCEPTED", "REJECTED", "WITHDRAWN", "TERMINATED", "ended"];
 
-/// Flags a record if this person's ID number appears to belong to someone else. `answer` is the person index's result for
-/// `query`.
+/// Flags a record that affects ongoing benefit entitlement if the resident ID number in `query` appears to belong to someone
+/// other than the named person. `answer` is the person index's result for `query`.
 pub(super) fn check_person(item: &mut Item, query: &PersonQuery, answer: &Resolution) {
     let (Some(name), Some(number)) = (&query.name, &query.number) else { return };
     // The index adds a remark for a relative's number. Other names need not be analysed again.
@@ -31,7 +31,8 @@ pub(super) fn check_person(item: &mut Item, query: &PersonQuery, answer: &Resolu
     }
 }
 
-/// Flags a cremation record from which the adapter removed the ID number.
+/// Flags a cremation record for a supervision alert if the adapter removed its resident ID number (quality remark
+/// `id-number-without-name`).
 pub(super) fn check_cremation(item: &mut Item) {
     let is_left_out = |remark: &Quality| remark.rule == "id-number-without-name";
     if item.event.dataset_name() == "funeral-record" && item.event.data.quality.iter().any(is_left_out) {

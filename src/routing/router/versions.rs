@@ -11,7 +11,8 @@ use versions::{
     repository::objects::{self, LaterDuplicate, NewVersion, NewVersions},
 };
 
-/// Stores the batch's latest versions, and raises the sequence for later duplicates, in the batch's transaction.
+/// Stores the latest version of each dispatched record in the batch's transaction. For a duplicate with a higher version number
+/// (`sequence`), raises the stored number.
 pub(super) async fn store_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, decided: &[&Item]) -> Result<(), Error> {
     let raising: Vec<&Item> = decided.iter().copied().filter(|item| advances_version(item)).collect();
     save_version_history(tx, &raising).await?;
@@ -25,8 +26,9 @@ pub(super) async fn store_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, 
     objects::raise_sequences(tx, &duplicates).await
 }
 
-/// Removes the records that another partition has superseded. Call it after [storing the versions](store_latest). If an object's
-/// partition key changed, its versions are in two partitions, and the other may have stored a newer one since the lookup.
+/// Returns `decided` without the records for which another partition has stored a newer version. Call it after [storing the
+/// versions](store_latest). If a record's partition key changed, its versions are in two partitions, and the other may have
+/// stored a newer one since the lookup.
 pub(super) async fn retain_current<'a>(tx: &mut Tx, mut decided: Vec<&'a Item>) -> Result<Vec<&'a Item>, Error> {
     if !decided.iter().any(|item| item.is_update && matches!(item.outcome, RouteOutcome::Dispatched(_))) {
         return Ok(decided);
@@ -45,14 +47,15 @@ fn advances_version(item: &Item) -> bool {
     matches!(item.outcome, RouteOutcome::Dispatched(_) | RouteOutcome::Duplicate { later: true })
 }
 
-/// Returns whether the record must be stored in a new pack. A duplicate stays in its old pack, because a new one would lie
-/// beyond the end of a running backfill.
+/// Returns whether the record must be written to a new pack (a compressed block of stored records): it was dispatched, or only
+/// its hash was stored. A duplicate stays in its old pack, because a new one would lie beyond the end of a running backfill.
 fn needs_new_pack(item: &Item) -> bool {
     matches!(item.outcome, RouteOutcome::Dispatched(_)) || item.had_hash_only
 }
 
-/// Saves the event ids that `fence` is about to overwrite. They are needed to find who received earlier versions. First
-/// versions, and thus initial loads, cost nothing here.
+/// Copies to the version history the event ids that the `raising` records are about to overwrite in the deduplication table
+/// `fence`. They are needed to find which partners received earlier versions. First versions, and thus initial loads, cost
+/// nothing here.
 async fn save_version_history(tx: &mut Tx, raising: &[&Item]) -> Result<(), Error> {
     let objects: BTreeSet<&str> = raising.iter().filter(|item| item.is_update).map(|item| item.object.as_str()).collect();
     if objects.is_empty() {

@@ -26,29 +26,29 @@ use model::{
 };
 use versions::latest;
 
-/// An object's latest version and the partners that hold it.
+/// A record's latest version and the partners that hold a copy of it.
 #[derive(Default)]
 struct Holding {
-    /// The latest version as received, or `None` if the object is deleted.
+    /// The latest version as received, or `None` if the record is deleted.
     last: Option<Event>,
-    /// Whether that version is in a damaged pack, so that only the ledger shows which partners may lose the object.
+    /// Whether the stored latest version is damaged, so that only the ledger shows which partners may lose the record.
     is_damaged: bool,
     holders: Holders,
     /// The error that prevented loading the holders.
     fault: Option<Fault>,
 }
 
-/// The objects in a batch that a partner may lose, updated while the batch is dispatched.
+/// The records in a batch that a partner may have to delete, updated while the batch is dispatched.
 #[derive(Default)]
 pub(crate) struct Holdings {
     objects: FxHashMap<String, Holding>,
-    /// The withdrawals that were made, to be committed with the batch.
+    /// The withdrawals (deletions generated for partners) that were made, to be committed with the batch.
     pub made: Vec<Item>,
 }
 
-/// Loads the previous versions and holders needed for a batch's withdrawals. It queries the database only if an existing
-/// record excludes a partner with withdrawals, if its deletion matches a condition only through a null value, or during a
-/// rekey.
+/// Loads the previous version of each record that a partner may have to delete, and the partners that hold it. Queries the
+/// database only if an existing record no longer matches an agreement that requires such deletions, if its deletion matches a
+/// condition only through a null value, or while a partner moves to pseudonyms.
 pub(crate) async fn load_holdings(router: &Router, items: &[Item], today: Date) -> Result<Holdings, Error> {
     let (mut holdings, mut known) = (Holdings::default(), BTreeSet::new());
     for item in items {
@@ -85,8 +85,8 @@ pub(crate) async fn load_holdings(router: &Router, items: &[Item], today: Date) 
 }
 
 impl Holdings {
-    /// Loads the objects' latest versions and marks damaged ones. A damaged version must not block the next one, because
-    /// nothing else would replace it.
+    /// Loads the latest stored versions of the records with these ids, and marks those that cannot be decrypted as damaged. A
+    /// damaged version must not block the next one, because nothing else would replace it.
     async fn read_versions(&mut self, router: &Router, objects: &[String]) -> Result<(), Error> {
         let versions = latest::readable(&router.store, &router.keys, objects).await?;
         let mut unread: BTreeSet<String> = objects.iter().cloned().collect();
@@ -103,9 +103,9 @@ impl Holdings {
         Ok(())
     }
 
-    /// Returns those of the sorted `objects` whose holders are needed, and drops the others. Holders are always needed for an
-    /// object with several versions in the batch. A redelivered batch may be split differently, and must produce the same
-    /// withdrawals.
+    /// Returns those of the sorted record ids `objects` that a partner may have to delete, and removes the others from `self`.
+    /// A record with several versions in the batch is always returned, because a redelivered batch may be split differently and
+    /// must produce the same deletions.
     fn keep_leaving(&mut self, objects: &[String], items: &[Item], agreements: &Agreements, today: Date) -> BTreeSet<String> {
         let moving = items.iter().filter(|item| may_move(item, agreements) && objects.binary_search(&item.object).is_ok());
         let (mut met, mut leaving): (_, BTreeSet<String>) = (BTreeSet::new(), moving.map(|item| item.object.clone()).collect());
@@ -124,8 +124,9 @@ impl Holdings {
         leaving
     }
 
-    /// Returns the withdrawals that a record causes, and removes a deletion's copies for partners that never had the record.
-    /// Fails if the holders are unknown.
+    /// Returns delete messages for the partners that hold an earlier version of this record but may not receive this version.
+    /// If the record is a deletion, removes from `copies` those for partners that never had it. Fails if the holding partners
+    /// could not be loaded.
     pub fn withdraw(
         &mut self,
         item: &mut Item,
@@ -170,7 +171,8 @@ impl Holdings {
         Ok(withdrawals)
     }
 
-    /// Returns a delete for each moving partner that holds the record under the source's key. Fails if the holders are not known.
+    /// Returns a delete message for each partner that is moving to pseudonymous subjects and still holds the record under the
+    /// source system's key. Fails if the holding partners could not be loaded.
     fn delete_source_subjects(
         &mut self,
         item: &mut Item,
@@ -199,14 +201,16 @@ impl Holdings {
 }
 
 impl Holding {
-    /// Returns whether a version that excludes this partner may take the object away from it.
+    /// Returns whether the partner `slug` may have to delete the record because of this version: it is a deletion, or the
+    /// previous version is damaged or may be covered by the partner's agreements.
     fn may_leave(&self, item: &Item, slug: &str, agreements: &Agreements, today: Date) -> bool {
         item.event.is_deletion()
             || self.is_damaged
             || self.last.as_ref().is_some_and(|last| agreements.may_cover(slug, last, today))
     }
 
-    /// Updates the holders and latest version to the state that the database will have after the commit.
+    /// Updates the in-memory latest version of the record, and the partners that hold it, to the state that the database will
+    /// have after `item` and its `copies` are committed.
     fn apply_version(&mut self, item: &Item, copies: &[Outgoing]) {
         let Event { id, division, .. } = &item.event;
         for copy in copies {
@@ -223,20 +227,22 @@ impl Holding {
     }
 }
 
-/// Whether a receiver of this record may still hold an earlier version under the source's key.
+/// Returns whether a partner that is moving to pseudonymous subjects may still hold an earlier version of this record under the
+/// source system's key.
 fn may_move(item: &Item, agreements: &Agreements) -> bool {
     matches!(item.outcome, RouteOutcome::Open)
         && (item.is_update || item.event.backfill.is_some())
         && !agreements.moving_partners(&item.event).is_empty()
 }
 
-/// Returns whether this is a new live version. A backfilled record changes nothing for other partners.
+/// Returns whether the item is a new version that is still to be routed and is not part of a backfill. A backfilled record
+/// changes nothing for other partners.
 fn is_live_version(item: &Item) -> bool {
     matches!(item.outcome, RouteOutcome::Open) && item.event.backfill.is_none()
 }
 
-/// Builds the delete event for the version that a partner has. The hub stores only the latest version, so for an older one
-/// the record is empty and only the subject identifies it.
+/// Builds the event that tells the partner `slug` to delete the version of a record that it holds. The hub stores only the
+/// latest version (`last`), so for an older one the event's record is empty and only the subject identifies it.
 fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holder, last: Option<&Event>) -> Event {
     let id = cause.id.withdrawal(cause.occurrence.as_str(), slug);
     let held_version = last.filter(|last| last.id.as_str() == holder.event);
@@ -258,7 +264,8 @@ fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holde
     }
 }
 
-/// Wraps a withdrawal as a dispatched item, so that it appears in reconciliation and the ledger.
+/// Wraps a withdrawal (a deletion that the hub generated for one partner) as a dispatched item, so that it appears in
+/// reconciliation and the ledger.
 fn withdrawal_item(event: Event, copy: &Outgoing, holder: &Holder) -> Item {
     let to = ReceiverCopy {
         subscription: copy.subscription.clone(),

@@ -11,7 +11,8 @@ pub fn workdays(severity: &str) -> u32 {
     }
 }
 
-/// Returns the due date of an alert of this severity that was raised at `at`.
+/// Returns the ISO date by which an alert of this severity must be handled, counted in workdays from `at` (Unix milliseconds),
+/// when it was raised.
 pub fn due_date(severity: &str, at: i64) -> String {
     let found = clock::second_of(at);
     clock::iso_date(workday::add_workdays(found.date(), workdays(severity)))

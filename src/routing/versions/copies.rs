@@ -17,7 +17,7 @@ use settings::keys::Keys;
 
 pub use crate::repository::partners::DeliveryTable;
 
-/// The maximum number of deliveries per pack. `MIN_PER_PACK` is the minimum.
+/// The maximum number of deliveries per pack (a compressed, encrypted block). `MIN_PER_PACK` is the minimum.
 const MAX_PER_PACK: usize = 64;
 const MIN_PER_PACK: usize = 16;
 /// The number of packs read per query.
@@ -25,7 +25,8 @@ const PACKS_PER_QUERY: usize = 32;
 /// The prefix of a reference to the row that holds the pack. Neither base64 nor JSON starts with it.
 const PACK_REFERENCE_PREFIX: char = '@';
 
-/// Encrypts, and for large batches packs, `(id, body)` deliveries. Returns the `body` column of each row.
+/// Encrypts `(id, body)` deliveries and returns the `body` column value for each, in order. In a large batch, deliveries are
+/// compressed together into the last row of a group, and the other rows refer to that row.
 ///
 /// # Errors
 /// Compression ran out of memory.
@@ -83,7 +84,8 @@ struct DeliveryDecryptor<'a> {
 }
 
 impl DeliveryDecryptor<'_> {
-    /// Decrypts a row and collects the wanted deliveries from it.
+    /// Decrypts a stored row, which holds one delivery or several compressed together, and adds the wanted ones to `found`. If
+    /// decryption fails, notes the row's write time in `undecryptable_at`.
     fn take(&mut self, row: &StoredCopy) {
         let opened = match row.body() {
             body if body.starts_with(PACK_REFERENCE_PREFIX) => return,

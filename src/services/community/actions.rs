@@ -71,7 +71,8 @@ pub struct StepOutcome {
     pub repeated: bool,
 }
 
-/// Applies a step to a service request and saves it. Repeating a step is idempotent.
+/// Applies a workflow step, such as accepting or completing, to the service request `id` and saves it. Repeating a step is
+/// idempotent.
 ///
 /// # Errors
 /// The service request is unknown to this actor, the step is not allowed now or lacks required text, or the database failed.
@@ -112,14 +113,14 @@ pub(super) fn validate_text(text: &str, pointer: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Returns the transitions of the `service` state machine that start in `state`.
+/// Returns the transitions of the service request state machine that start in `state`.
 fn rows_from(state: &str) -> impl Iterator<Item = &'static cases::Transition> {
     static ROWS: LazyLock<Vec<cases::Transition>> =
         LazyLock::new(|| cases::steps().into_iter().filter(|row| row.machine == "service").collect());
     ROWS.iter().filter(move |row| row.from == state)
 }
 
-/// Lists the steps that this actor may take in the current state.
+/// Lists the names of the workflow steps that this actor may take in the service request's current state.
 pub fn allowed_steps(matter: &Matter, actor: &MatterActor) -> Vec<String> {
     let rows = rows_from(&matter.state).filter(|row| actor.may(&row.actor));
     let may_report_progress = matches!(actor, MatterActor::Department(_) | MatterActor::Office(_))
@@ -127,7 +128,7 @@ pub fn allowed_steps(matter: &Matter, actor: &MatterActor) -> Vec<String> {
     rows.map(|row| row.event.clone()).chain(may_report_progress.then(|| "progress".to_owned())).collect()
 }
 
-/// Applies a step in memory. Returns false if it is a duplicate.
+/// Applies a workflow step to a service request in memory. Returns `false`, without a change, if it repeats an earlier step.
 pub(super) fn apply(keys: &Keys, matter: &mut Matter, actor: &MatterActor, input: &StepInput) -> Result<bool, Fault> {
     let by = actor.name();
     if matches!(actor, MatterActor::Office(_)) {
@@ -146,7 +147,8 @@ pub(super) fn apply(keys: &Keys, matter: &mut Matter, actor: &MatterActor, input
     }
 }
 
-/// Applies a step that was not recognized as a duplicate by its time. On error, the service request is unchanged.
+/// Validates a workflow step whose timestamp did not reveal it as a duplicate, and applies it to the service request. Returns
+/// `false` if it repeats the actor's last step after all. On error, the service request is unchanged.
 fn advance(keys: &Keys, matter: &mut Matter, actor: &MatterActor, input: &StepInput) -> Result<bool, Fault> {
     let by = actor.name();
     let last = matter.course.iter().rev().find(|step| step.by == by && step.act != "link").cloned();
@@ -191,15 +193,15 @@ fn advance(keys: &Keys, matter: &mut Matter, actor: &MatterActor, input: &StepIn
     Ok(true)
 }
 
-/// Returns whether this is a progress note with different text than `step`. A sender that only knows the date may send two
-/// notes with the same time.
+/// Returns whether `input` is a progress note whose text differs from that of the recorded `step`. A sender that only knows the
+/// date may send two notes with the same time.
 fn is_other_progress(keys: &Keys, step: &Step, input: &StepInput) -> bool {
     let has_text = input.step == "progress" && !input.reason.trim().is_empty();
     has_text && keys.open(&step.note).is_some_and(|reason| reason != input.reason.as_bytes())
 }
 
-/// Returns whether an undated progress note repeats the last note. Progress does not change the state, so only the text
-/// reveals a duplicate.
+/// Returns whether `input` is an undated progress note with the same text as the `last` step. Progress does not change the
+/// state, so only the text reveals a duplicate.
 fn is_same_progress(keys: &Keys, last: &Step, input: &StepInput) -> bool {
     let is_repeat = input.at == 0 && input.step == "progress" && last.act == "progress";
     is_repeat && keys.open(&last.note).is_some_and(|reason| reason == input.reason.as_bytes())
@@ -214,7 +216,8 @@ fn refusal(matter: &Matter, allowed: &[String]) -> Fault {
     fault.at_pointer("/step").expected(list)
 }
 
-/// Validates the parameters that a step requires.
+/// Checks that a workflow step has the reason, decision, score or target department that it requires, and that they are valid
+/// for this service request.
 fn check(matter: &Matter, input: &StepInput) -> Result<(), Fault> {
     match input.step.as_str() {
         "suspend" | "reject" | "refuse" | "missing" | "progress" => validate_text(&input.reason, "/reason")?,
@@ -240,7 +243,8 @@ fn check(matter: &Matter, input: &StepInput) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Checks that the decision and document number fit the `service-request` record in which platforms receive the result.
+/// Checks that a step's decision and document number are short enough for the `service-request` record in which the
+/// citizen-facing platforms receive the result.
 fn check_result(input: &StepInput) -> Result<(), Fault> {
     for (text, limit, pointer) in [
         (&input.decision, MAX_TEXT_CHARS, "/result/decision"),

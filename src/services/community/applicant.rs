@@ -14,19 +14,21 @@ use settings::keys::Keys;
 const CARRIED_OVER_FIELDS: [&str; 6] =
     ["applicant_name", "applicant_id_number", "applicant_mobile", "agent", "form", "materials"];
 
-/// The accumulated record of each request, kept for its department, with the sequence of its latest version.
+/// The accumulated applicant data of each platform request, kept for its department, with the version number of its latest
+/// version.
 pub(super) struct Applicants(BTreeMap<String, (i64, Map<String, Value>)>);
 
 impl Applicants {
-    /// Loads the stored records. A record that cannot be decrypted is treated as empty, so that it does not fail the router's
-    /// batch.
+    /// Loads the stored applicant data of the platform requests with these record ids. Data that cannot be decrypted is treated
+    /// as empty, so that it does not fail the router's batch.
     pub async fn read<'a>(tx: &mut Tx, keys: &Keys, objects: impl Iterator<Item = &'a String>) -> Result<Self, Error> {
         let stored = requests::applicant_records(tx, objects).await?;
         let record = |sealed: &str| db::sealed::json(keys, sealed).unwrap_or_default();
         Ok(Self(stored.into_iter().map(|one| (one.object_id, (one.sequence, record(&one.encrypted_record)))).collect()))
     }
 
-    /// Merges a new version into the request's record and returns the record to store. Stale versions are ignored.
+    /// Merges a new version of the platform request with record id `object` into its accumulated applicant data, and returns
+    /// the data to store. A stale version leaves the data unchanged.
     pub fn apply_version(&mut self, object: &str, event: &Event) -> Value {
         let (sequence, stored) = self.0.entry(object.to_owned()).or_insert_with(|| (i64::MIN, Map::new()));
         if event.sequence >= *sequence {
@@ -37,8 +39,9 @@ impl Applicants {
     }
 }
 
-/// Merges two versions of a record. Nothing carries over if they are about different citizens. A version without a name does
-/// not replace a version with a name.
+/// Returns the `current` version of a platform request, with missing applicant and form fields filled from `previous`, unless
+/// they are about different citizens. If only `previous` has the applicant's name, returns it instead, with those fields
+/// updated from `current`.
 fn merge_applicant_fields(mut previous: Map<String, Value>, mut current: Map<String, Value>) -> Map<String, Value> {
     let agrees = |field: &str| previous.get(field).zip(current.get(field)).map(|(one, other)| one == other);
     let [key, number, name] = ["applicant_key", "applicant_id_number", "applicant_name"].map(agrees);

@@ -11,7 +11,7 @@ use model::{
 /// Days in which a citizen may evaluate the service. After that the score defaults to 5 and is excluded from averages.
 pub const EVALUATION_DAYS: i64 = 15;
 
-/// A traffic light for a matter's deadline.
+/// A traffic light for a service request's deadline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum DeadlineStatus {
@@ -32,7 +32,7 @@ pub fn day_of(text: &str) -> Date {
     date::cn_date(text).unwrap_or(time::macros::date!(1970 - 01 - 01))
 }
 
-/// Returns the date on which the light turns yellow, and the due date.
+/// Returns a service request's warning date and due date: 70 % and 100 % of the `promised` working days after it was accepted.
 pub fn warning_and_due_dates(accepted: Date, promised: u32) -> (Date, Date) {
     (workday::add_workdays(accepted, (promised * 7).div_ceil(10)), workday::add_workdays(accepted, promised))
 }
@@ -42,7 +42,8 @@ pub fn suspended_workdays(from: Date, to: Date) -> u32 {
     suspended_workdays_excluding(from, to, &[])
 }
 
-/// Like [`suspended_workdays`], but skips days within the suspensions in `counted`, each given as `[from, to]`.
+/// Counts the working days after `from` and up to and including `to`, skipping days within the already `counted` suspensions of
+/// the service request, each given as `[from, to]`.
 pub(super) fn suspended_workdays_excluding(from: Date, to: Date, counted: &[[Date; 2]]) -> u32 {
     let (mut at, mut count) = (from, 0);
     while let Some(next) = at.next_day().filter(|next| *next <= to) {
@@ -61,7 +62,8 @@ pub fn extend_deadline(on: &str, from: Date, suspended: u32) -> String {
     }
 }
 
-/// Returns the deadline status as of `today`.
+/// Returns a service request's deadline status as of `today`: yellow from the ISO date `yellow_on`, red after `due_on`, and
+/// green before the warning date or without a deadline.
 pub fn light(yellow_on: &str, due_on: &str, today: Date) -> DeadlineStatus {
     let today = clock::iso_date(today);
     if due_on.is_empty() || today.as_str() < yellow_on {

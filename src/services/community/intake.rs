@@ -6,7 +6,8 @@ use ledger::{arrival, source_counts};
 use model::event::Event;
 use settings::keys::Keys;
 
-/// Publishes a request, counts it and stores it for the router. Submitting the same event again is idempotent.
+/// Publishes a service request that a citizen-facing platform submitted directly to the bus. Then counts it for reconciliation
+/// and keeps it in an outbox until it is routed. Submitting the same event again is idempotent.
 ///
 /// # Errors
 /// The bus did not confirm, or the database failed. The caller should retry.

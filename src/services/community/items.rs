@@ -57,8 +57,8 @@ pub fn department(name: &str) -> Option<&'static Department> {
     departments().iter().find(|department| department.no == name || department.slug == name)
 }
 
-/// Returns whether requests for this service item start a case. Only applications do. The other items concern an existing
-/// case.
+/// Returns whether a request for the service item `code` starts a new case in a source system. Only applications do. The other
+/// items concern an existing case.
 pub(super) fn becomes_case(code: &str) -> bool {
     item(code).is_some_and(|item| !item.hub_system.is_empty()) && !matches!(code, "01002" | "01003" | "01004")
 }

@@ -44,7 +44,7 @@ pub use repository::requests::{MatterRecord, records_of_matter};
 #[cfg(test)]
 mod tests;
 
-/// The matter does not exist, or belongs to another department.
+/// The service request does not exist, or belongs to another department.
 pub const NO_MATTER: Code = Code::new(7701);
 /// The step is not allowed in the current state.
 pub const ILLEGAL_STEP: Code = Code::new(7702);
@@ -54,20 +54,20 @@ pub const INVALID_TEXT: Code = Code::new(7703);
 pub const STALE_STEP: Code = Code::new(7704);
 /// There is no such department.
 pub const NO_DEPARTMENT: Code = Code::new(7705);
-/// There is no such request, or several platforms have its number.
+/// There is no such platform request, or several platforms have its number.
 pub const NO_REQUEST: Code = Code::new(7706);
-/// The request cannot be moved to this matter or separated from its matter.
+/// The platform request cannot be moved to this service request or separated from its own.
 pub const NO_LINK: Code = Code::new(7707);
 /// The score is not between 1 and 5.
 pub const NO_SCORE: Code = Code::new(7708);
 
-/// The source system name used for matters in events, reconciliation and the ledger.
+/// The source system name used for service requests in events, reconciliation and the ledger.
 pub const SYSTEM: &str = "community-services";
 
-/// The matter has ended, and can only be evaluated.
+/// The service request has ended, and can only be rated.
 pub const MATTER_ENDED: Code = Code::new(7709);
 
-/// Maximum attempts to change a matter that is being changed concurrently.
+/// Maximum attempts to change a service request that is being changed concurrently.
 const MAX_ATTEMPTS: u32 = 5;
 
 /// The database, keys and agreements that community services need.
@@ -80,7 +80,7 @@ pub struct CommunityServices {
     pub officer: Option<String>,
 }
 
-/// Returns the error for a change that lost `MAX_ATTEMPTS` races.
+/// Returns the conflict error for a change to a service request that failed `MAX_ATTEMPTS` times because of concurrent changes.
 fn busy() -> Fault {
     Error::Conflict("the service request keeps being changed concurrently".to_owned()).fault()
 }

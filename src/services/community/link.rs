@@ -23,11 +23,11 @@ pub use manual::{move_request, separate};
 /// Maximum number of times that one request is forwarded to the same platform. It can be more than once if it went to the
 /// wrong community.
 const MAX_HAND_OVERS: usize = 3;
-/// Maximum milliseconds between two requests of one matter, unless its due date allows more.
+/// Maximum milliseconds between two platform requests of one service request, unless its due date allows more.
 const LINK_WINDOW_MS: i64 = 30 * clock::DAY_MS;
 
-/// Replays the new versions of these requests in time order, as if each had been processed on arrival. Departments and
-/// platforms are notified only of the final result.
+/// Links the new versions of the platform requests `ids` to service requests in time order, as if each had been processed on
+/// arrival. Departments and platforms are notified only of the final result.
 pub(super) fn link_versions(work: &mut UnitOfWork<'_>, ids: &[String]) {
     let mut versions: Vec<(i64, PlatformRequest)> = Vec::new();
     for last in ids.iter().filter_map(|id| work.requests.get(id)) {
@@ -56,7 +56,8 @@ pub(super) fn link_versions(work: &mut UnitOfWork<'_>, ids: &[String]) {
     }
 }
 
-/// Finds or opens the matter of a request, and applies the request's status to it.
+/// Links the platform request `id` (an application as one citizen-facing platform reports it) to a matching service request, or
+/// opens a new one. Then applies the platform's status to that service request.
 fn link_request(work: &mut UnitOfWork<'_>, id: &str) {
     unlink::restart_if_needed(work, id);
     unlink::break_derived_links(work, id);
@@ -80,7 +81,7 @@ fn link_request(work: &mut UnitOfWork<'_>, id: &str) {
     sync_from_request(work, &request);
 }
 
-/// Applies a request's status to its matter.
+/// Applies the status that a citizen-facing platform reported in `request` to the service request that it is linked to.
 pub(super) fn sync_from_request(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
     let by = work.platform(request);
     let others: Vec<PlatformRequest> = work.requests_of(&request.matter).into_iter().cloned().collect();
@@ -89,7 +90,8 @@ pub(super) fn sync_from_request(work: &mut UnitOfWork<'_>, request: &PlatformReq
     }
 }
 
-/// Applies previously ignored withdrawals once all of the matter's requests are withdrawn or declined.
+/// Applies previously ignored withdrawals to the service request with the id `matter`, once all platform requests linked to it
+/// are withdrawn or declined.
 pub(super) fn sync_withdrawals(work: &mut UnitOfWork<'_>, matter: &str) {
     let requests: Vec<PlatformRequest> = work.requests_of(matter).into_iter().cloned().collect();
     if requests.iter().all(|one| state_sync::is_given_up(&one.status)) {
@@ -99,7 +101,7 @@ pub(super) fn sync_withdrawals(work: &mut UnitOfWork<'_>, matter: &str) {
     }
 }
 
-/// Updates the matter's citizen when a later version supplies or corrects it.
+/// Copies the citizen from a platform request to its service request when a later version supplies or corrects the citizen.
 fn update_citizen(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
     let Some(mut matter) = work.matters.get(&request.matter).filter(|one| one.person != request.person).cloned() else { return };
     request.person.clone_into(&mut matter.person);
@@ -110,8 +112,8 @@ fn update_citizen(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
     work.matters.insert(matter.id.clone(), matter);
 }
 
-/// Updates the matter's division when a later version corrects it, so that it is dispatched again. Does nothing once work has
-/// begun.
+/// Copies a corrected administrative division from a platform request to its service request, so that it is dispatched again.
+/// Does nothing once work has begun or ended.
 fn relocate(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
     let has_moved = |one: &&mut Matter| one.is_open() && !one.is_begun() && one.division != request.division;
     let Some(matter) = work.matters.get_mut(&request.matter).filter(has_moved) else { return };
@@ -119,7 +121,9 @@ fn relocate(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
     matter.partner.clear();
 }
 
-/// Finds the matter of a request that this request names as its origin, or that names this request.
+/// Returns the id of another service request that `request` belongs to because of a stated origin: it contains a platform
+/// request that `request` names as its origin, or that names `request`. Returns `None` if there is none, or if either was
+/// linked manually.
 fn find_stated_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Option<String> {
     // A platform may withdraw its own request after forwarding it. The forwarded request must not end with it.
     let is_over = |one: &PlatformRequest| work.matters.get(&one.matter).is_some_and(state_sync::was_given_up);
@@ -140,8 +144,9 @@ fn find_stated_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Optio
     (!decided).then(|| other.matter.clone())
 }
 
-/// Returns whether too many requests from this platform already name the same origin. The number is then a placeholder that
-/// would join unrelated citizens in one matter. `matter` has the requests of the named matter.
+/// Returns whether a service request already has too many platform requests with the same platform and origin number as
+/// `naming`. The number is then a placeholder that would join unrelated citizens. `matter` holds that service request's
+/// platform requests.
 fn exceeds_hand_overs(work: &UnitOfWork<'_>, naming: &PlatformRequest, matter: &[&PlatformRequest]) -> bool {
     let has_same_origin =
         |one: &PlatformRequest| one.origin_no == naming.origin_no && work.platform(one) == work.platform(naming);
@@ -149,22 +154,22 @@ fn exceeds_hand_overs(work: &UnitOfWork<'_>, naming: &PlatformRequest, matter: &
         && matter.iter().filter(|one| has_same_origin(one)).count() >= MAX_HAND_OVERS
 }
 
-/// Returns whether one request names the other as its origin. A match to another citizen with a different item or county is
-/// ignored, because the number is mistyped or used by two platforms.
+/// Returns whether one of two platform requests gives the other's number as its origin. A match to another citizen with a
+/// different service item or county is ignored, because the number is mistyped or used by two platforms.
 pub(super) fn are_stated(one: &PlatformRequest, other: &PlatformRequest) -> bool {
     let are_different_persons = !one.person.is_empty() && !other.person.is_empty() && one.person != other.person;
     let is_mistaken = || are_different_persons && (one.item != other.item || one.division.get(..6) != other.division.get(..6));
     one.object_id != other.object_id && one_names_other(one, other) && !is_mistaken()
 }
 
-/// Whether either has the number of the other as its origin.
+/// Returns whether either platform request gives the other's request number as its origin.
 pub(super) fn one_names_other(one: &PlatformRequest, other: &PlatformRequest) -> bool {
     let names = |from: &PlatformRequest, to: &PlatformRequest| !from.origin_no.is_empty() && from.origin_no == to.request_no;
     names(one, other) || names(other, one)
 }
 
-/// Finds the oldest matter of the same citizen and item that was open when the request was made and has no request from this
-/// platform.
+/// Returns the id of the oldest other service request for the same citizen and service item that was open when `request` was
+/// made and has no request from the same platform yet, or `None` if there is none.
 fn find_derived_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Option<String> {
     if request.person.is_empty() || request.link == MANUAL || work.placeholders.has(&request.person, &request.item) {
         return None;
@@ -197,15 +202,16 @@ fn find_derived_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Opti
     Some(found.id.clone())
 }
 
-/// Returns whether the request was made before the matter's due date or close to its opening. A matter that nobody closed
-/// must not absorb requests made a year later.
+/// Returns whether a platform request was made between the service request's opening and due date, or within 30 days of its
+/// opening. A service request that nobody closed must not absorb requests made a year later.
 fn is_near(matter: &Matter, request: &PlatformRequest) -> bool {
     let promised = !matter.due_on.is_empty() && clock::iso_date(deadlines::day(request.first_at)) <= matter.due_on;
     promised && request.first_at >= matter.opened_at || (request.first_at - matter.opened_at).abs() <= LINK_WINDOW_MS
 }
 
-/// Merges two matters. A matter that is begun or ended survives. Otherwise the older survives, unless it [`gives_way`]. If
-/// both are begun or ended, nothing changes and an officer must decide.
+/// Merges the service requests `own` and `other`. If one is begun or ended, it survives. Otherwise the older survives, unless
+/// it [`gives_way`]. If both are begun or ended, nothing changes and an officer must decide. `link` and `by` are the link kind
+/// and actor to record.
 fn merge_matters(work: &mut UnitOfWork<'_>, own: &str, other: &str, link: &str, by: &str) {
     let (Some(a), Some(b)) = (work.matters.get(own), work.matters.get(other)) else { return };
     let (older, younger) = if (a.opened_at, &a.id) < (b.opened_at, &b.id) { (a, b) } else { (b, a) };
@@ -226,8 +232,8 @@ fn merge_matters(work: &mut UnitOfWork<'_>, own: &str, other: &str, link: &str, 
     }
 }
 
-/// Returns whether the younger, accepted matter should survive a merge, because the older is not accepted or was resubmitted
-/// since. Both must have the same citizen and item, by which cases are matched.
+/// Returns whether the younger, accepted service request should survive a merge, because the older is not accepted or was
+/// resubmitted since. The two must have the same citizen and service item, by which source system cases are matched to them.
 fn gives_way(work: &UnitOfWork<'_>, older: &Matter, younger: &Matter) -> bool {
     // The matter may not have its corrected citizen yet, so use its first request.
     let citizen = |matter: &Matter| {
@@ -240,7 +246,8 @@ fn gives_way(work: &UnitOfWork<'_>, older: &Matter, younger: &Matter) -> bool {
     is_same && younger.accepted_at > 0 && (older.accepted_at == 0 || work.requested_at(younger) < work.requested_at(older))
 }
 
-/// Opens a matter for a request.
+/// Creates a new service request in memory from a platform request, and links the two. `by` is the actor recorded in its
+/// history.
 fn open(work: &mut UnitOfWork<'_>, request: &PlatformRequest, by: &str) {
     let id = id_of(&request.object_id, "");
     let mut matter = Matter::new(id, &request.request_no, &request.item, &request.division, &request.person, request.first_at);
@@ -260,8 +267,9 @@ pub(super) fn assign_request(work: &mut UnitOfWork<'_>, request: &str, matter: &
     work.relinked.insert(request.to_owned());
 }
 
-/// Returns the first free claim `<person>/<item>/<n>`. Two processes that concurrently open a matter pick the same claim, and
-/// so conflict.
+/// Returns the first unused uniqueness key `<person>/<item>/<n>` for a service request, or an empty string if the citizen is
+/// unknown or a placeholder. Two processes that concurrently open a service request for one citizen and item pick the same key,
+/// and so conflict.
 fn next_free_claim(work: &UnitOfWork<'_>, matter: &Matter) -> String {
     if matter.person.is_empty() || work.placeholders.has(&matter.person, &matter.item) {
         return String::new();
@@ -271,7 +279,8 @@ fn next_free_claim(work: &UnitOfWork<'_>, matter: &Matter) -> String {
     (1..).map(|number: u32| format!("{prefix}{number}")).find(|claim| !taken.contains(claim.as_str())).unwrap_or_default()
 }
 
-/// Derives the ID of the matter that a request opens. `salt` distinguishes later matters of the same request.
+/// Derives the id of a new service request from the record id of the platform request that opens it. `salt` distinguishes later
+/// service requests opened by the same platform request.
 pub(super) fn id_of(object: &str, salt: &str) -> String {
     let digest = Sha256::new().chain_update("matter\n").chain_update(object).chain_update(salt).finalize();
     format!("sm_{}", unlike_numbers(&digest[..12]))

@@ -20,28 +20,29 @@ use model::{china::workday, clock};
 
 pub use super::repository::matters::{Filter, list, of_partner};
 
-/// Statistics of one department's matters.
+/// Statistics of one department's service requests.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct DepartmentSummary {
     pub dept: &'static str,
     pub name_zh: &'static str,
     pub name_en: &'static str,
     pub items: usize,
-    /// Number of open matters.
+    /// Number of open service requests.
     pub open: i64,
-    /// Number of open matters that have used 70 % of their time but are not overdue.
+    /// Number of open service requests that have used 70 % of their time but are not overdue.
     pub due: i64,
-    /// Number of open matters past their deadline.
+    /// Number of open service requests past their deadline.
     pub overdue: i64,
-    /// Number of ended matters.
+    /// Number of ended service requests.
     pub ended: i64,
-    /// Number of matters that citizens have scored.
+    /// Number of service requests that citizens have scored.
     pub evaluated: i64,
     /// The average of citizens' scores, with two decimals. Default scores of 5 are excluded.
     pub average_score: Option<String>,
 }
 
-/// Returns the statistics of every department for the division prefix `prefix`.
+/// Returns the service request counts and average citizen score of every department, within the administrative division code
+/// `prefix`.
 ///
 /// # Errors
 /// The database failed.
@@ -66,7 +67,7 @@ pub async fn department_summaries(store: &Store, prefix: &str) -> Result<Vec<Dep
     Ok(items::departments().iter().map(summarize).collect())
 }
 
-/// Finds a matter by its ID, or by the number of one of its requests.
+/// Finds a service request by its id, or by the unambiguous number of one of its platform requests.
 ///
 /// # Errors
 /// The matter does not exist, or the database failed.
@@ -81,8 +82,8 @@ pub async fn find_matter(store: &Store, name: &str) -> Result<Matter, Fault> {
     found.ok_or_else(|| Fault::new(NO_MATTER, "service request not found").hint(hint))
 }
 
-/// Like [`find_matter`], but also accepts `SYSTEM/NUMBER` and numbers that several systems share. For officers only, because it
-/// reveals requests of all systems.
+/// Finds a service request like [`find_matter`], but also accepts `SYSTEM/NUMBER` and platform request numbers that several
+/// systems share. For officers only, because it reveals requests of all systems.
 ///
 /// # Errors
 /// The matter does not exist, the number belongs to several matters, or the database failed.
@@ -99,7 +100,7 @@ pub async fn find_matter_for_officer(store: &Store, name: &str) -> Result<Matter
     find_matter(store, &first.matter).await
 }
 
-/// Renders the fields of a matter that every involved party may see.
+/// Returns as JSON the status and deadline fields of a service request, which every involved party may see.
 pub fn summary_json(matter: &Matter) -> Value {
     let mut summary = matter.status();
     summary["id"] = json!(matter.id);
@@ -116,7 +117,8 @@ fn non_empty(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }
 
-/// Renders a matter for officers, with its requests, history, cases and notifications. Encrypted notes are omitted.
+/// Returns a service request as JSON for officers, with its platform requests, history, source system cases and notifications.
+/// Encrypted notes are omitted.
 ///
 /// # Errors
 /// The database failed.

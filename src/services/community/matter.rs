@@ -8,19 +8,19 @@ use time::Date;
 use super::{deadlines, items};
 use model::clock;
 
-/// The state of a matter that was merged into another. No platform uses this state.
+/// The state of a service request that was merged into another. No platform uses this state.
 pub const JOINED: &str = "JOINED";
 /// Maximum number of steps in a history, so that a platform that repeats itself cannot fill the database.
 pub const MAX_HISTORY_STEPS: usize = 400;
 /// SQL `LIKE` pattern for stored matters that only their platform reports as in progress. `worker` has no column of its own.
 pub(super) const BY_PLATFORM: &str = r#"%"worker":"platform"%"#;
 
-/// One step in a matter's history.
+/// One step in a service request's history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
     /// An event of `config/transitions.csv`, or `open`, `link`, `progress`, `follow`, `escalate`, `join`.
     pub act: String,
-    /// The matter's state after the step.
+    /// The service request's state after the step.
     pub state: String,
     pub dept: String,
     /// The actor: a partner, a system, an office or `clock`.
@@ -72,15 +72,17 @@ pub struct Matter {
     pub auto: i64,
     /// The encrypted decision and document number.
     pub result: String,
-    /// 1 if an officer separated this matter from another. Derived links then never add requests to it.
+    /// 1 if an officer separated this service request from another. Platform requests are then never added to it by matching
+    /// citizen and item.
     pub apart: i64,
-    /// ID of the matter that this matter was merged into.
+    /// ID of the service request that this one was merged into.
     pub joined: String,
     pub course: Vec<Step>,
 }
 
 impl Matter {
-    /// Creates a matter in the state `SUBMITTED` for a service item.
+    /// Creates a service request in the state `SUBMITTED` for a service item. `number` is the request number that the citizen
+    /// knows, `person` the citizen's person key, and `at` the opening time in Unix milliseconds.
     pub fn new(id: String, number: &str, item: &str, division: &str, person: &str, at: i64) -> Self {
         let known = items::item(item).filter(|_| items::becomes_case(item));
         Self {
@@ -102,12 +104,14 @@ impl Matter {
         self.ended_at == 0
     }
 
-    /// Returns whether the department or a case has reported progress.
+    /// Returns whether work on the service request has begun: the department, or a case in a source system, has reported
+    /// progress.
     pub fn is_begun(&self) -> bool {
         matches!(self.worker.as_str(), "department" | "case")
     }
 
-    /// Returns today's deadline status.
+    /// Returns whether the service request is on time (green), near its deadline (yellow) or overdue (red) today. It is green
+    /// once ended, and while suspended unless it was already overdue.
     pub fn light(&self) -> deadlines::DeadlineStatus {
         // A suspension that begins after the deadline does not undo the delay.
         if !self.is_open() || self.state == "SUSPENDED" && self.escalated_at == 0 {
@@ -116,12 +120,13 @@ impl Matter {
         deadlines::light(&self.yellow_on, &self.due_on, clock::today())
     }
 
-    /// Returns the division code of the subdistrict to which the matter is escalated when overdue.
+    /// Returns the twelve-digit division code of the subdistrict to which the service request is escalated when overdue.
     pub fn subdistrict(&self) -> String {
         format!("{:0<12}", self.division.get(..9).unwrap_or(&self.division))
     }
 
-    /// Moves the matter to a state, updates its deadlines and records the step.
+    /// Moves the service request to `state`, updates its deadlines, and appends the step `act` to its history with the actor
+    /// `by`, the time `at` (Unix milliseconds) and the encrypted `note`.
     pub fn enter(&mut self, act: &str, state: &str, by: &str, at: i64, note: String) {
         let early = matches!(state, "SUBMITTED" | "SUPPLEMENT" | "NOT_ACCEPTED" | "WITHDRAWN" | JOINED);
         if self.accepted_at == 0 && !early {
@@ -158,7 +163,7 @@ impl Matter {
         }
     }
 
-    /// Returns the start and end dates of finished suspensions.
+    /// Returns the start and end date of each finished suspension in the service request's history.
     fn pauses(&self) -> Vec<[Date; 2]> {
         let is_suspended = |step: &Step| step.state == "SUSPENDED";
         let stretches: Vec<&[Step]> = self.course.chunk_by(|one, next| is_suspended(one) == is_suspended(next)).collect();
@@ -166,14 +171,16 @@ impl Matter {
         finished.map(|pair| [pair[0][0].at, pair[1][0].at].map(deadlines::day)).collect()
     }
 
-    /// Escalates an overdue matter to the subdistrict.
+    /// Marks the overdue service request as escalated to its subdistrict at `at` (Unix milliseconds), and appends that step to
+    /// its history.
     pub(super) fn escalate(&mut self, at: i64) {
         self.escalated_at = at;
         let subdistrict = self.subdistrict();
         self.record_step("escalate", &subdistrict, at, String::new());
     }
 
-    /// Returns the matter to the citizen for missing documents. Dispatch and deadline start again on the next acceptance.
+    /// Returns the service request to the citizen for missing documents, recording the actor `by` and the time `at`. Dispatch
+    /// and deadline start again on the next acceptance.
     pub(super) fn send_back(&mut self, by: &str, at: i64) {
         self.enter("follow", "SUPPLEMENT", by, at, String::new());
         (self.accepted_at, self.escalated_at) = (0, 0);
@@ -182,27 +189,30 @@ impl Matter {
         }
     }
 
-    /// Reopens a matter that was wrongly reported as completed. It is dispatched again with its original deadline.
+    /// Reopens a service request that was wrongly reported as completed. It is dispatched to its department again with its
+    /// original deadline.
     pub(super) fn reopen(&mut self, by: &str, at: i64) {
         self.ended_at = 0;
         self.worker.clear();
         self.enter("follow", "ACCEPTED", by, at, String::new());
     }
 
-    /// Returns when the matter was last returned to the citizen, or 0 if never.
+    /// Returns when the service request was last returned to the citizen for missing documents (Unix milliseconds), or 0 if
+    /// never.
     pub(super) fn sent_back_at(&self) -> i64 {
         let mut steps = self.course.iter().rev();
         steps.find(|step| step.state == "SUPPLEMENT" && step.act == "follow").map_or(0, |step| step.at)
     }
 
-    /// Returns whether the platform or system `by` ended the work as `end` (`COMPLETED` or `REJECTED`). After an evaluation,
-    /// the state no longer shows this.
+    /// Returns whether the platform or source system `by` ended this service request in the state `end` (`COMPLETED` or
+    /// `REJECTED`). Reads the history, because the state no longer shows this once the request has been rated.
     pub(super) fn is_ended_by(&self, end: &str, by: &str) -> bool {
         let is_end = |step: &&Step| step.act == "follow" && matches!(step.state.as_str(), "COMPLETED" | "REJECTED");
         self.state != JOINED && self.course.iter().rfind(is_end).is_some_and(|step| step.state == end && step.by == by)
     }
 
-    /// Records the acceptance and computes the deadlines from it.
+    /// Stores `at` (Unix milliseconds) as the acceptance time, and computes the warning and due dates from the service item's
+    /// promised working days.
     fn accept(&mut self, at: i64) {
         self.accepted_at = at;
         let promised = items::item(&self.item).map_or(0, |item| item.promised_workdays);
@@ -210,7 +220,8 @@ impl Matter {
         (self.yellow_on, self.due_on) = (clock::iso_date(yellow), clock::iso_date(due));
     }
 
-    /// Appends a step to the history without changing the state.
+    /// Appends the step `act` by the actor `by` to the service request's history, without changing the state. A full history
+    /// loses a step from its middle.
     pub fn record_step(&mut self, act: &str, by: &str, at: i64, note: String) {
         // Drop from the middle, because the first and last steps matter most.
         if self.course.len() >= MAX_HISTORY_STEPS {
@@ -220,7 +231,7 @@ impl Matter {
         self.course.push(Step { act: act.to_owned(), state, dept, by: by.to_owned(), at, note });
     }
 
-    /// Returns the state changes and progress steps in the format of records.
+    /// Returns the history's state changes and progress steps as the `steps` array of a `service-request` record.
     pub fn steps(&self) -> Value {
         let mut last = "";
         let changes = self.course.iter().filter(|step| {
@@ -238,7 +249,7 @@ impl Matter {
         changes.map(to_json).collect()
     }
 
-    /// Returns the non-confidential status fields in the format of records.
+    /// Returns the non-confidential status fields of the service request, as they appear in a `service-request` record.
     pub fn status(&self) -> Value {
         let mut record = json!({ "item_code": self.item, "dept": self.dept, "division_code": self.division, "status": self.state,
             "steps": self.steps() });

@@ -52,7 +52,8 @@ pub(super) fn build_payload(matter: &Matter, op: &str, record: Value) -> Notific
     }
 }
 
-/// Builds the record for a platform: its own request number, the status and any result.
+/// Builds the `service-request` record that notifies the citizen-facing platform which sent `request`: its own request number,
+/// the status and any decrypted result.
 pub(super) fn platform_record(keys: &Keys, matter: &Matter, request: &PlatformRequest) -> Result<Value, Error> {
     let mut record = Map::from_iter([("request_no".to_owned(), json!(request.request_no))]);
     record.extend(result(keys, matter)?.map(|result| ("result".to_owned(), result)));
@@ -71,7 +72,8 @@ pub(super) fn with_status(mut record: Map<String, Value>, matter: &Matter) -> Va
     Value::Object(record)
 }
 
-/// Returns the matter's status filtered by the partner's current agreement, or `None` if no agreement covers it.
+/// Returns the service request's status and optional `result` as a message filtered by the partner's current data-sharing
+/// agreement, or `None` if no agreement covers it.
 pub(super) fn filtered_status(
     services: &CommunityServices,
     partner: &str,
@@ -86,7 +88,7 @@ pub(super) fn filtered_status(
     services.agreements.on_request(partner, &event, clock::today())
 }
 
-/// Decrypts the matter's decision and document number.
+/// Decrypts the decision and document number of a service request. Returns `None` if it has no result yet.
 pub(super) fn result(keys: &Keys, matter: &Matter) -> Result<Option<Value>, Error> {
     db::sealed::json(keys, &matter.result)
 }
@@ -105,7 +107,8 @@ pub(super) async fn enqueue(tx: &mut Tx, keys: &Keys, entries: &[OutboxEntry]) -
     matters::enqueue(tx, &entries.iter().map(encrypt).collect::<Vec<_>>()).await
 }
 
-/// Builds the event for a notification. It uses only stored values, so a resent notification is byte-identical.
+/// Builds the `service-request` event for the outbox notification `id`. It uses only stored values, so a resent notification is
+/// byte-identical.
 pub(super) fn event(id: &str, payload: &NotificationPayload) -> Event {
     let at = clock::second_of(payload.at);
     let event = EventId::derive(&SYSTEM.into(), "service-request", id, &ContentHash::of(&Value::Null), payload.version);

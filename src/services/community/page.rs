@@ -2,8 +2,8 @@
 
 use db::Error;
 
-/// Processes a page as a batch, falling back to one row at a time. Returns the number of rows that succeeded, or the error if
-/// none did.
+/// Calls `work` on a page of rows as a batch. After an error that a single row may cause, retries one row at a time. Returns
+/// the number of rows that succeeded, or the error if none did.
 pub(super) async fn process_page<'a, T, F>(page: &'a [T], work: impl Fn(&'a [T]) -> F) -> Result<usize, Error>
 where
     F: Future<Output = Result<(), Error>>,
@@ -22,8 +22,8 @@ where
     if done == 0 { Err(error) } else { Ok(done) }
 }
 
-/// Adds up the counts of three steps. An error makes the caller pause, so a row's error is returned only if no other work was
-/// done. Unavailability and lack of space are always returned.
+/// Adds up the row counts of three background steps. An error makes the caller pause, so an error caused by a row is returned
+/// only if no other work was done. Unavailability and lack of space are always returned.
 pub(super) fn combine_results(parts: [Result<usize, Error>; 3]) -> Result<usize, Error> {
     let done = parts.iter().flatten().sum();
     let is_reportable = |error: &Error| done == 0 || matches!(error, Error::Unreachable(_) | Error::NoRoom(_));

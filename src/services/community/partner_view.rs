@@ -14,7 +14,8 @@ use db::Error;
 use errors::Fault;
 use model::event::DeliveryId;
 
-/// Looks up a platform's request by number. Returns its status, and its [`Matter`] once the request has been processed.
+/// Looks up a request that the citizen-facing platform `partner` submitted, by its number. Returns the status that the platform
+/// reported, and the hub's service request ([`Matter`]), which is `None` until the request has been processed.
 ///
 /// # Errors
 /// The platform has no such request, or the database failed.
@@ -41,7 +42,8 @@ pub fn is_covered_by_agreement(services: &CommunityServices, partner: &str, matt
     outbox::filtered_status(services, partner, matter, None).is_some()
 }
 
-/// Returns the result as the partner's agreement discloses it, with the delivery ID needed to decrypt encrypted fields.
+/// Returns the decision on a service request as the partner's agreement discloses it, with the delivery ID needed to decrypt
+/// encrypted fields. Returns `None` if there is no decision or the partner may not see it.
 ///
 /// # Errors
 /// The stored result cannot be decrypted.
@@ -64,7 +66,8 @@ pub fn shown_to(services: &CommunityServices, partner: &str, matter: &Matter) ->
     Some(shown)
 }
 
-/// Returns the result for a department: in full if that department decided it, and otherwise filtered by its agreement.
+/// Returns the decision on a service request for a department: in full if that department made it, and otherwise filtered by
+/// its agreement. Returns `None` if there is none to disclose.
 ///
 /// # Errors
 /// The result cannot be decrypted.

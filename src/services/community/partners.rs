@@ -19,17 +19,19 @@ pub const WORK: &str = "service-work";
 /// system, a code also has a request number prefix, as in `smart-community/DZ-`.
 pub const PLATFORM: &str = "service-platform";
 
-/// The request fields that every status update of a matter contains.
+/// The request fields that every status update of a service request contains.
 const MATTER_FIELDS: [&str; 4] = ["item_code", "dept", "division_code", "status"];
 
-/// Finds the partner that handles department `no` in a division. The most specific division wins, so a county office takes
-/// precedence over the province.
+/// Finds the partner that handles the service requests of department number `no` in an administrative division. The most
+/// specific division wins, so a county office takes precedence over the province. Returns `None` if no active agreement covers
+/// it.
 pub fn department<'a>(agreements: &'a Agreements, no: &str, division: &str, today: Date) -> Option<&'a Partner> {
     let offices = department_coverage(agreements, today).filter(|(_, code, prefix)| *code == no && division.starts_with(prefix));
     offices.min_by_key(|(_, _, prefix)| Reverse(prefix.len())).map(|(partner, ..)| partner)
 }
 
-/// Lists each combination of partner, department number and division prefix that an active agreement covers.
+/// Lists each `(partner, department number, division prefix)` for which the partner handles service requests under an active
+/// agreement.
 pub(super) fn department_coverage(agreements: &Agreements, today: Date) -> impl Iterator<Item = (&Partner, &str, &str)> {
     agreements.partners().iter().filter(|one| one.may(WORK)).flat_map(move |partner| {
         let agreed = partner.agreements.iter().filter(move |one| one.dataset == "service-request" && one.is_valid(today));
@@ -38,7 +40,8 @@ pub(super) fn department_coverage(agreements: &Agreements, today: Date) -> impl 
     })
 }
 
-/// Lists the departments and platforms that have a partner file but no active `service-request` agreement.
+/// Lists the slugs of the departments and citizen-facing platforms that have a partner file but no active `service-request`
+/// agreement.
 pub fn lapsed(agreements: &Agreements, today: Date) -> impl Iterator<Item = &str> {
     let partners = agreements.partners().iter().filter(|one| one.may(WORK) || one.may(PLATFORM));
     partners.filter(move |one| is_lapsed(one, today)).map(|one| one.slug.as_str())
@@ -48,8 +51,8 @@ fn is_lapsed(partner: &Partner, today: Date) -> bool {
     !partner.agreements.iter().any(|one| one.dataset == "service-request" && one.is_valid(today))
 }
 
-/// Returns whether `partner` is a platform and the event is a request that it does not own. A platform's agreement only
-/// covers its own requests.
+/// Returns whether `partner` is a citizen-facing service platform and the event is a service request that it did not submit. A
+/// platform's agreement only covers its own requests.
 pub fn is_other_platforms_request(agreements: &Agreements, partner: &str, event: &Event) -> bool {
     let number = event.data.record["request_no"].as_str().unwrap_or_default();
     event.dataset_name() == "service-request"
@@ -57,8 +60,8 @@ pub fn is_other_platforms_request(agreements: &Agreements, partner: &str, event:
         && platform(agreements, event.system_name(), number).is_none_or(|own| own.slug != partner)
 }
 
-/// Finds the platform partner that owns a request number of a system. The longest matching code wins, and then a partner with
-/// an active agreement.
+/// Finds the partner for the citizen-facing platform that issued the request `number` in a source system. The longest matching
+/// entry of a partner's `codes` wins, and then a partner with an active agreement.
 pub fn platform<'a>(agreements: &'a Agreements, system: &str, number: &str) -> Option<&'a Partner> {
     let is_own = |code: &str| match code.split_once('/') {
         Some((code_system, prefix)) => code_system == system && number.starts_with(prefix),
@@ -71,7 +74,8 @@ pub fn platform<'a>(agreements: &'a Agreements, system: &str, number: &str) -> O
     matching.min_by_key(|(one, code)| (Reverse(code.len()), is_lapsed(one, today))).map(|(one, _)| one)
 }
 
-/// Returns warnings about partners with identical responsibilities, between which only the file name would decide.
+/// Returns a warning for each department and division, or platform code, whose service requests several partners claim. Only
+/// the partner file name would decide which one receives them.
 pub fn ambiguous_assignment_warnings(agreements: &Agreements, today: Date) -> Vec<String> {
     let mut claims: BTreeMap<String, BTreeSet<&str>> = BTreeMap::new();
     for (partner, no, prefix) in department_coverage(agreements, today) {
@@ -94,10 +98,10 @@ pub fn ambiguous_assignment_warnings(agreements: &Agreements, today: Date) -> Ve
     claims.into_iter().filter(|(_, slugs)| slugs.len() > 1).map(warning).collect()
 }
 
-/// Returns warnings about agreements whose `where` or `own` uses a field that matters do not have.
+/// Returns warnings about `service-request` agreements whose `where` or `own` uses a field that status updates do not contain.
 ///
-/// Notifications and read access are evaluated without the request's fields. With such an agreement, a platform would get no
-/// updates, and a department would be assigned matters that are never sent to it.
+/// Notifications and read access are evaluated without the application's fields. With such an agreement, a citizen-facing
+/// platform would get no updates, and a department would be assigned service requests that are never sent to it.
 pub fn unsupported_filter_warnings(agreements: &Agreements) -> Vec<String> {
     let mut warnings = Vec::new();
     for partner in agreements.partners().iter().filter(|one| one.may(WORK) || one.may(PLATFORM)) {

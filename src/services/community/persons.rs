@@ -9,7 +9,8 @@ use db::{Error, Store, sealed};
 use settings::keys::Keys;
 use versions::repository::facts;
 
-/// Applies the person merges and splits since `since` to requests and cases. Idempotent.
+/// Applies the person merges and splits since `since` (Unix milliseconds) to open service requests: flags their affected
+/// platform requests for reprocessing, and detaches or reattaches their source system cases. Idempotent.
 ///
 /// # Errors
 /// The database failed.
@@ -18,8 +19,9 @@ pub async fn apply_person_changes(store: &Store, keys: &Keys, since: i64) -> Res
     cases(store, keys, since).await
 }
 
-/// Detaches and restores cases after splits and merges. Waiting for a case's next update could take months, during which a
-/// namesake's matter would stay suspended or the right matter's deadline would keep running.
+/// Detaches source system cases from service requests whose citizen they no longer belong to after a person split since
+/// `since`, and reattaches them after a merge. Waiting for a case's next update could take months, during which a namesake's
+/// request would stay suspended or the right request's deadline would keep running.
 async fn cases(store: &Store, keys: &Keys, since: i64) -> Result<(), Error> {
     let (mut gone, mut restored) = (Vec::new(), Vec::new());
     for case in requests::moved_cases(store, since).await? {

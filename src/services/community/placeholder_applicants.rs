@@ -12,7 +12,7 @@ use super::{
 };
 use db::{Error, Store};
 
-/// Maximum plausible number of concurrent matters for one citizen and service item.
+/// Maximum plausible number of concurrent service requests for one citizen and service item.
 pub(super) const MAX_CONCURRENT_MATTERS: i64 = 100;
 
 /// For each placeholder applicant, the service items for which the limit is exceeded.
@@ -20,7 +20,8 @@ pub(super) const MAX_CONCURRENT_MATTERS: i64 = 100;
 pub(super) struct PlaceholderApplicants(BTreeMap<String, BTreeSet<String>>);
 
 impl PlaceholderApplicants {
-    /// Finds the placeholder applicants among the applicants of these requests.
+    /// Finds the applicants of these platform requests who have implausibly many concurrent service requests for one item, such
+    /// as a clerk who enters her own ID number for everyone.
     pub async fn among(store: &Store, requests: &[PlatformRequest]) -> Result<Self, Error> {
         let mut since: BTreeMap<Application<&str>, i64> = BTreeMap::new();
         for one in requests.iter().filter(|one| !one.person.is_empty()) {

@@ -30,7 +30,8 @@ fn time_of(event: &Event) -> i64 {
     event.moment().unix_timestamp() * 1000
 }
 
-/// Stores the requests and cases among routed events by object ID, in the router's transaction.
+/// Stores the `service-request` records among routed events for later processing, and links assistance cases and entitlements
+/// to the service requests that they answer. Runs in the router's transaction.
 ///
 /// # Errors
 /// The database failed.
@@ -68,8 +69,9 @@ async fn store_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Ve
     Ok(())
 }
 
-/// Links cases to matters. Consecutive versions of a case for the same citizen collapse into one row. Versions for a
-/// different citizen are written in the next round.
+/// Links assistance cases and entitlements to the service requests that they answer, and detaches those that no longer do.
+/// Consecutive versions of a case for the same citizen collapse into one row. Versions for a different citizen are written by a
+/// later statement.
 async fn store_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
     let (mut rows, mut versions) = (BTreeMap::<String, Vec<CaseVersion>>::new(), BTreeMap::<String, LatestCase>::new());
     for event in events {
@@ -97,7 +99,8 @@ pub fn follows(dataset: &str) -> bool {
     dataset == "service-request" || DATASETS.contains(&dataset)
 }
 
-/// Builds the version of a request to store. `accumulated` is the accumulated record to send to the department.
+/// Builds the database row for one version of a platform request. `accumulated` is the applicant data merged from all its
+/// versions, which is stored encrypted for the department.
 fn row<'a>(keys: &Keys, object_id: &'a str, event: &'a Event, accumulated: &Value) -> RequestVersion<'a> {
     let record = &event.data.record;
     let text = |field: &str| record[field].as_str().unwrap_or_default();
@@ -123,7 +126,8 @@ fn row<'a>(keys: &Keys, object_id: &'a str, event: &'a Event, accumulated: &Valu
     }
 }
 
-/// Returns the service item codes that a case or entitlement of this kind answers. Empty means every item of its system.
+/// Returns the space-separated codes of the service items for which this kind of assistance case or entitlement is the outcome.
+/// Empty means every item of its source system.
 fn answered_by(record: &Value) -> &'static str {
     match record["category"].as_str().or_else(|| record["kind"].as_str()).unwrap_or_default() {
         "UD" => "01001",
@@ -156,7 +160,8 @@ fn is_undated_and_over(event: &Event) -> bool {
         && event.data.quality.iter().any(|one| matches!(one.rule.as_str(), "apply-date-not-recorded" | "from-month-derived"))
 }
 
-/// Builds the version of a case to link. Returns `None` if it has no valid start date.
+/// Builds the row that links an assistance case or entitlement to the service requests that it answers. Returns `None` if the
+/// record has no valid start date.
 fn case_row(object_id: String, event: &Event) -> Option<CaseVersion<'_>> {
     let dataset = event.dataset_name();
     let record = &event.data.record;

@@ -44,7 +44,8 @@ struct PendingNotification {
     is_held: bool,
 }
 
-/// Publishes the oldest due notifications and records the results. Returns how many were handled.
+/// Publishes the oldest unsent outbox notifications to departments and citizen-facing platforms, and stores whether each was
+/// sent, held or voided. Returns how many were handled.
 pub(super) async fn publish_due(bus: &dyn Bus, services: &CommunityServices) -> Result<usize, Error> {
     let pages = matters::due_notifications(&services.store).await?;
     if pages.is_empty() {
@@ -71,8 +72,8 @@ pub(super) async fn publish_due(bus: &dyn Bus, services: &CommunityServices) -> 
     Ok(due.len())
 }
 
-/// Builds the batch so that a matter's next update is published only after its previous update is confirmed. A broker may
-/// reject one message and store the next.
+/// Builds the bus messages for outbox notifications, ordered so that a service request's next update is published only after
+/// its previous update is confirmed. A broker may reject one message and store the next.
 fn deliveries(bus: &dyn Bus, due: &[PendingNotification]) -> Vec<Ordered> {
     let (mut rounds, mut batch) = (Rounds::on(bus, due.len()), Vec::new());
     for one in due {
@@ -83,8 +84,8 @@ fn deliveries(bus: &dyn Bus, due: &[PendingNotification]) -> Vec<Ordered> {
     batch
 }
 
-/// Decrypts one page of a partner's notifications, oldest first. A notification that cannot be decrypted is skipped, together
-/// with later notifications about the same matter.
+/// Decrypts one page of a partner's outbox notifications, oldest first, and filters them by its agreement. A notification that
+/// cannot be decrypted is skipped, together with later notifications about the same service request.
 async fn decrypt_page(services: &CommunityServices, page: DuePage) -> Result<Vec<PendingNotification>, Error> {
     let mut blocked = BTreeSet::<String>::new();
     let decrypt = |Notification { id, matter, partner, encrypted_body }| {
@@ -119,8 +120,8 @@ fn prepare_notification(
     Ok(PendingNotification { id, partner: partner.to_owned(), matter: payload.matter, person: payload.person, copy, is_held })
 }
 
-/// Makes held notifications due again, except for partners that still lack an agreement. If the partner's file is gone, the
-/// next pass voids them.
+/// Queues again the outbox notifications that were held because their partner had no active agreement, except for partners that
+/// still lack one. If the partner's file is gone, the next pass voids them.
 pub(super) async fn release_held(services: &CommunityServices) -> Result<(), Error> {
     let lapsed: BTreeSet<&str> = partners::lapsed(&services.agreements, clock::today()).collect();
     let held = matters::partners_with_held(&services.store).await?;
@@ -130,7 +131,8 @@ pub(super) async fn release_held(services: &CommunityServices) -> Result<(), Err
     Ok(())
 }
 
-/// Updates the notifications' states, the reconciliation counts and the ledger in one transaction.
+/// Marks outbox notifications as sent, held or void, and adds the sent ones to the reconciliation counts and the ledger, in one
+/// transaction. Fails with a conflict if another process has already published any of them.
 async fn record_results(services: &CommunityServices, due: &[PendingNotification]) -> Result<(), Error> {
     let mut chain = Chain::open(&services.store, SYSTEM, Arc::clone(&services.keys.ledger)).await?;
     let mut tx = services.store.begin().await?;

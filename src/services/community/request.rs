@@ -1,6 +1,6 @@
 //! A citizen's request as one platform reports it, its status log, and the ways in which it can be linked to a matter.
 
-/// The request opened its matter.
+/// The platform request opened its service request.
 pub(super) const FIRST: &str = "first";
 /// One request names the other as its origin.
 pub(super) const STATED: &str = "stated";
@@ -9,7 +9,8 @@ pub(super) const DERIVED: &str = "derived";
 /// An officer made the link.
 pub(super) const MANUAL: &str = "hand";
 
-/// A citizen's request as one platform reports it.
+/// A citizen's request as one citizen-facing platform reports it. The hub combines the platform requests for one application
+/// into a service request (`Matter`).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct PlatformRequest {
     pub object_id: String,
@@ -40,14 +41,15 @@ pub(super) struct PlatformRequest {
 }
 
 impl PlatformRequest {
-    /// Derives [`Self::decided_at`] from the stored versions.
+    /// Returns this platform request with [`Self::decided_at`] set to the earliest decision time in its latest unbroken series
+    /// of decided versions, or to 0 if it is undecided.
     pub fn with_decision_time(self) -> Self {
         let earlier = self.earlier();
         let decided_at = earlier.iter().chain([&self]).rev().map_while(Self::answer).min().unwrap_or(0);
         Self { decided_at, ..self }
     }
 
-    /// Returns the time of the decision, if this version reports one.
+    /// Returns when the request was completed or rejected (Unix milliseconds), or `None` if this version reports no decision.
     fn answer(&self) -> Option<i64> {
         match self.status.as_str() {
             "EVALUATED" if self.completed_at > 0 => Some(self.completed_at),
@@ -56,10 +58,10 @@ impl PlatformRequest {
         }
     }
 
-    /// Returns whether this request was decided before `other` was made, which means that the citizen applied again.
+    /// Returns whether this platform request was decided before `other` was made, which means that the citizen applied again.
     ///
-    /// A request known only by its ending may have been made at any time, and two platforms may close one matter on different
-    /// days.
+    /// A request known only by its ending may have been made at any time, and two platforms may close one service request on
+    /// different days.
     pub fn is_answered_before(&self, other: &Self) -> bool {
         let requested_at = if other.decided_at > 0 { other.accepted_at.min(other.first_at) } else { other.first_at };
         self.decided_at > 0 && self.decided_at < requested_at
@@ -93,8 +95,8 @@ impl PlatformRequest {
     }
 }
 
-/// Formats a status log entry. A row has only the latest status, but deadlines need earlier statuses too, because a
-/// suspension may end before it is processed.
+/// Formats a status and its time (Unix milliseconds) as the entry `STATUS@time ` of a request's or case's status log. A row has
+/// only the latest status, but deadlines need earlier statuses too, because a suspension may end before it is processed.
 pub(super) fn status_log_entry(status: &str, at: i64) -> String {
     format!("{status}@{at} ")
 }

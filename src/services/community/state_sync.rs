@@ -14,7 +14,8 @@ use super::{
 use model::cases::{self, TransitionVerdict};
 use settings::keys::Keys;
 
-/// Returns whether allowed transitions lead from `from` to `to`, other than handing a dispatched matter back.
+/// Returns whether one or more allowed transitions of the service request state machine lead from the state `from` to `to`.
+/// Handing a dispatched request back (`DISPATCHED` to `ACCEPTED`) does not count.
 fn is_forward_transition(from: &str, to: &str) -> bool {
     let verdict = cases::machines().get("service").map(|machine| machine.classify(from, to));
     matches!(verdict, Some(TransitionVerdict::Legal(_) | TransitionVerdict::Skipped(_)))
@@ -25,14 +26,14 @@ pub(super) fn is_given_up(status: &str) -> bool {
     matches!(status, "NOT_ACCEPTED" | "WITHDRAWN")
 }
 
-/// Returns whether all of the matter's platforms have reported it withdrawn or not accepted. An officer's ending does not
-/// count, because the platforms may not know of it yet.
+/// Returns whether all citizen-facing platforms of the service request have reported it as withdrawn or not accepted. An
+/// officer's ending does not count, because the platforms may not know of it yet.
 pub(super) fn was_given_up(matter: &Matter) -> bool {
     matter.course.iter().any(|step| is_given_up(&step.state) && step.act == "follow")
 }
 
-/// Returns whether the platform itself reported the request's current status. A deletion changes the status without such a
-/// report.
+/// Returns whether the request's current status is the last one that its citizen-facing platform reported. A deletion changes
+/// the status without such a report.
 fn is_reported_status(request: &PlatformRequest) -> bool {
     request::parse_status_log(&request.status_log).last().is_some_and(|(status, _)| status == request.status)
 }
@@ -42,13 +43,14 @@ fn is_work(state: &str) -> bool {
     matches!(state, "PROCESSING" | "SUSPENDED")
 }
 
-/// Returns whether a reported work step later than `at` is already recorded. Reports may be replayed, and no suspension may
-/// count twice.
+/// Returns whether the service request's history has a `PROCESSING` or `SUSPENDED` step, reported by a platform or source
+/// system, that is later than `at`. Reports may be replayed, and no suspension may count twice.
 fn has_later_work_step(matter: &Matter, at: i64) -> bool {
     matter.course.iter().any(|step| step.act == "follow" && is_work(&step.state) && step.at > at)
 }
 
-/// Applies one version of a platform's request to its matter. `others` are all the requests of the matter.
+/// Updates a service request's state from one version of a platform request, which the platform `by` reported. `others` are all
+/// the platform requests linked to the service request.
 pub(super) fn apply_request_version(matter: &mut Matter, request: &PlatformRequest, others: &[&PlatformRequest], by: &str) {
     // Another platform may have reported the same suspension, or a later one.
     if request.is_superseded && has_later_work_step(matter, request.reported_at) {
@@ -60,8 +62,8 @@ pub(super) fn apply_request_version(matter: &mut Matter, request: &PlatformReque
     apply_platform_status(matter, request, others, by);
 }
 
-/// Returns whether the only platform that reported completion now reports the work as pending. Ignoring that would leave the
-/// work to no department.
+/// Returns whether the platform `by`, the only one that reported a service request as completed, now reports it as pending.
+/// Ignoring that would leave the work to no department.
 ///
 /// After a score or the deadline it may be rework, which must not erase the score or make timely work late. `DISPATCHED` does
 /// not count, because it may be an echo of the hub's own status.
@@ -76,8 +78,8 @@ fn takes_back_completion(matter: &Matter, request: &PlatformRequest, others: &[&
     in_time && !others.iter().any(|one| matches!(one.status.as_str(), "COMPLETED" | "EVALUATED"))
 }
 
-/// Detects that the party that rejected a matter now grants it, for example after an objection. If so, clears the matter's
-/// end and returns true.
+/// Returns whether the platform or system `by`, which rejected the service request, later reports the state `to` as
+/// `COMPLETED`, for example after an objection. If so, also clears the end time and any default score.
 ///
 /// Another platform's `COMPLETED` only closes its own request, because some platforms use one status for both outcomes.
 fn overturn(matter: &mut Matter, by: &str, to: &str, at: i64) -> bool {
@@ -91,8 +93,9 @@ fn overturn(matter: &mut Matter, by: &str, to: &str, at: i64) -> bool {
     true
 }
 
-/// Applies a platform status for which the state machine has no transition. Ignoring it would make an office overdue on work
-/// that it need not do, or stop the deadline clock forever.
+/// Applies to an open service request a status from the platform `by` for which the state machine has no transition, such as a
+/// late withdrawal or a request for more documents. Ignoring it would make an office overdue on work that it need not do, or
+/// stop the deadline clock forever.
 fn apply_irregular_status(matter: &mut Matter, request: &PlatformRequest, others: &[&PlatformRequest], by: &str) {
     let (to, at) = (request.status.as_str(), request.reported_at);
     let mut rest = others.iter().filter(|one| one.object_id != request.object_id).map(|one| one.status.as_str());
@@ -119,7 +122,8 @@ fn apply_irregular_status(matter: &mut Matter, request: &PlatformRequest, others
     }
 }
 
-/// Applies a platform's status. Its reports on the work itself are trusted only until the department or a case reports
+/// Updates a service request's state and score from the status that the platform `by` reports in `request`. `others` are all
+/// its platform requests. Reports on the work itself are trusted only until the department or a source system case reports
 /// progress.
 fn apply_platform_status(matter: &mut Matter, request: &PlatformRequest, others: &[&PlatformRequest], by: &str) {
     let to = request.status.as_str();
@@ -173,7 +177,7 @@ fn apply_platform_status(matter: &mut Matter, request: &PlatformRequest, others:
     }
 }
 
-/// The stored state of a case in a business system that a matter has become.
+/// The stored state of the case in a source system that resulted from a service request.
 pub(super) struct Case {
     pub system: String,
     pub dataset: String,
@@ -192,7 +196,8 @@ struct StatusMapping {
     reason: String,
 }
 
-/// Maps a case status to a matter state and a reason, using `config/service_cases.csv`.
+/// Maps the status of an assistance case or entitlement to a service request state and a reason text, using
+/// `config/service_cases.csv`. Returns `None` if the status is not listed.
 pub(super) fn map_case_status(dataset: &str, status: &str) -> Option<(&'static str, &'static str)> {
     static ALL: LazyLock<BTreeMap<(String, String), (String, String)>> = LazyLock::new(|| {
         let mut rows = csv::Reader::from_reader(include_str!("../../../config/service_cases.csv").as_bytes());
@@ -203,7 +208,8 @@ pub(super) fn map_case_status(dataset: &str, status: &str) -> Option<(&'static s
     found.map(|(state, reason)| (state.as_str(), reason.as_str()))
 }
 
-/// Applies a case's statuses to its matter. They are more reliable than the platform's, so they apply from the start.
+/// Updates a service request's state from the statuses of the source system case that resulted from it. They are more reliable
+/// than those of the citizen-facing platform, so they apply from the start.
 pub(super) fn apply_case(keys: &Keys, matter: &mut Matter, case: &Case) {
     for (status, at) in request::parse_status_log(&case.status_log) {
         // A grant applies even if the case has changed again since. Other intermediate endings may have been mistakes.
@@ -221,8 +227,8 @@ pub(super) fn apply_case(keys: &Keys, matter: &mut Matter, case: &Case) {
     apply_case_status(keys, matter, case, status, at);
 }
 
-/// Handles the deletion of an open matter's last case. That is not a decision, so the matter returns to its previous worker,
-/// and a suspension by the case ends.
+/// Updates an open service request whose last source system case was deleted. That is not a decision, so progress reports are
+/// taken from the department or platform again, and a suspension by the case ends.
 pub(super) fn detach_last_case(matter: &mut Matter, case: &Case) {
     if matter.worker == "case" {
         let is_taken = matter.course.iter().any(|step| matches!(step.act.as_str(), "take" | "suspend" | "resume" | "progress"));
@@ -257,7 +263,7 @@ fn apply_case_status(keys: &Keys, matter: &mut Matter, case: &Case, status: &str
     matter.enter("follow", to, &case.system, at, note);
 }
 
-/// Returns when the last suspension ended, or 0 if none has.
+/// Returns when the service request's last suspension ended (Unix milliseconds), or 0 if none has.
 fn resumed_at(matter: &Matter) -> i64 {
     let end = matter.course.windows(2).rfind(|pair| pair[0].state == "SUSPENDED" && pair[1].state != "SUSPENDED");
     end.map_or(0, |pair| pair[1].at)

@@ -25,29 +25,29 @@ pub(super) struct UnitOfWork<'a> {
     pub matters: BTreeMap<String, Matter>,
     before: BTreeMap<String, Matter>,
     pub requests: BTreeMap<String, PlatformRequest>,
-    /// Placeholder applicants, whose other matters were not loaded.
+    /// Placeholder applicants, whose other service requests were not loaded.
     pub placeholders: PlaceholderApplicants,
-    /// The changed requests being processed, each with the matter that it was in when loaded.
+    /// The changed platform requests being processed, each with the service request that it was in when loaded.
     processing: BTreeMap<String, String>,
-    /// Requests whose matter or link type has changed.
+    /// Platform requests whose service request or link type has changed.
     pub relinked: BTreeSet<String>,
-    /// Requests that moved into another matter. Their platforms are sent its status.
+    /// Platform requests that moved into another service request. Their platforms are sent its status.
     pub moved_in: BTreeSet<String>,
     /// Requests whose erased applicant data has been restored.
     pub restored_applicants: BTreeSet<String>,
     /// True if a step came without a time. The work may then have ended long before it was reported.
     pub is_undated: bool,
-    /// The manual action and its matter ID, for the ledger entry that is written if an officer is acting.
+    /// The manual action and its service request ID, for the ledger entry that is written if an officer is acting.
     pub decided: Option<(&'static str, String)>,
 }
 
 impl<'a> UnitOfWork<'a> {
-    /// Loads these matters with their requests.
+    /// Starts a unit of work by loading the service requests `ids` with their platform requests.
     pub async fn of(services: &'a CommunityServices, ids: &[&str]) -> Result<Self, Error> {
         Self::with(services, find(&services.store, ids).await?, Vec::new()).await
     }
 
-    /// Loads every matter that these changed requests may belong to.
+    /// Starts a unit of work for these changed platform requests by loading every service request that they may belong to.
     pub async fn load_for_requests(services: &'a CommunityServices, requests: Vec<PlatformRequest>) -> Result<Self, Error> {
         let placeholders = PlaceholderApplicants::among(&services.store, &requests).await?;
         let applicants: Vec<_> = requests
@@ -81,32 +81,35 @@ impl<'a> UnitOfWork<'a> {
         })
     }
 
-    /// Returns the requests of one matter, oldest first.
+    /// Returns the loaded platform requests that are linked to the service request with the id `matter`, oldest first.
     pub fn requests_of(&self, matter: &str) -> Vec<&PlatformRequest> {
         let mut requests: Vec<&PlatformRequest> = self.requests.values().filter(|one| one.matter == matter).collect();
         requests.sort_by_key(|one| (one.first_at, &one.object_id));
         requests
     }
 
-    /// Returns when a matter's oldest request was made. This is later than `opened_at` if it was resubmitted.
+    /// Returns when the oldest platform request of a service request was made (Unix milliseconds). This is later than
+    /// `opened_at` if it was resubmitted.
     pub fn requested_at(&self, matter: &Matter) -> i64 {
         self.requests_of(&matter.id).first().map_or(matter.opened_at, |one| one.first_at)
     }
 
-    /// Returns the claims in use that have this prefix. A claim released in this unit of work still counts, because the
-    /// database checks uniqueness row by row.
+    /// Returns the uniqueness keys (`<person>/<item>/<n>`) with this prefix that the loaded service requests hold. A key
+    /// released in this unit of work still counts, because the database checks uniqueness row by row.
     pub fn claims(&self, prefix: &str) -> HashSet<&str> {
         let all = self.matters.values().chain(self.before.values()).map(|one| one.claim.as_str());
         all.filter(|claim| claim.starts_with(prefix)).collect()
     }
 
-    /// Returns the partner slug of a request's platform, or the source system if it has no partner file.
+    /// Returns the partner slug of the citizen-facing platform that sent this request, or the name of its source system if it
+    /// has no partner file.
     pub fn platform(&self, request: &PlatformRequest) -> String {
         let partner = partners::platform(&self.services.agreements, &request.system, &request.request_no);
         partner.map_or_else(|| request.system.clone(), |partner| partner.slug.clone())
     }
 
-    /// Merges the matter `from` into `into`: moves its requests and marks it as `JOINED`.
+    /// Merges the service request `from` into `into`: moves its platform requests and marks it as `JOINED`. Moved requests get
+    /// the link kind `link`, unless they were linked manually. `by` is the actor recorded in the history.
     pub fn join(&mut self, from: &str, into: &str, link: &str, by: &str) {
         let moved: Vec<_> = self.requests_of(from).iter().map(|one| (one.object_id.clone(), one.link == MANUAL)).collect();
         for (id, is_manual) in moved {
@@ -119,14 +122,15 @@ impl<'a> UnitOfWork<'a> {
         }
     }
 
-    /// Replaces a request with one of its versions, keeping its current matter, link type and application time.
+    /// Replaces a loaded platform request with `version`, keeping its current service request, link type and application time.
     pub fn set_request_version(&mut self, version: PlatformRequest) {
         let Some(request) = self.requests.get_mut(&version.object_id) else { return };
         *request =
             PlatformRequest { matter: request.matter.clone(), link: request.link.clone(), first_at: request.first_at, ..version };
     }
 
-    /// Links a request to the matter `into`.
+    /// Links the platform request with the id `request` to the service request `into`, with the link kind `link`, and adds a
+    /// step by the actor `by` to the history.
     pub fn add_to_matter(&mut self, request: &str, into: &str, link: &str, by: &str) {
         let Some(request) = self.requests.get_mut(request) else { return };
         (request.matter, request.link) = (into.to_owned(), link.to_owned());

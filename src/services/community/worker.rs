@@ -36,7 +36,8 @@ const TICK_EVERY: Duration = Duration::from_secs(60);
 const PERSON_CHANGE_OVERLAP_MS: i64 = 600_000;
 const STARTUP_LOOKBACK_MS: i64 = 7 * clock::DAY_MS;
 
-/// Runs the community services task until cancelled.
+/// Runs until cancelled the background task that links platform requests to service requests, dispatches them to departments,
+/// publishes notifications and enforces deadlines.
 pub fn run(bus: Arc<dyn Bus>, services: CommunityServices, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(run_until_cancelled(bus, services, cancel))
 }
@@ -85,16 +86,16 @@ async fn run_until_cancelled(bus: Arc<dyn Bus>, services: CommunityServices, can
     }
 }
 
-/// Returns when the task last sent a notification, or now if it never has. That is the last time it is known to have run,
-/// which may be weeks ago.
+/// Returns the creation time (Unix milliseconds) of the last notification that the community services task sent, or now if it
+/// never sent one. That is the last time it is known to have run, which may be weeks ago.
 pub(super) async fn last_ran(store: &Store) -> Result<i64, Error> {
     let sent = matters::last_sent_at(store).await?;
     let now = clock::millis();
     Ok(sent.map_or(now, |at| at.min(now)))
 }
 
-/// Processes one page each of changed requests, changed cases and due notifications.
-/// Returns the number processed.
+/// Processes one page each of changed platform requests, changed source system cases and unsent outbox notifications. Returns
+/// the total number processed.
 ///
 /// # Errors
 /// The database or the bus failed, or another process got there first. Completed work is kept.
@@ -148,7 +149,7 @@ async fn follow_cases(services: &CommunityServices, cases: &[ChangedCase]) -> Re
     requests::mark_cases_processed(&services.store, cases).await
 }
 
-/// Applies deadlines as of `now`, and returns the number of changed matters:
+/// Applies deadlines as of `now` (Unix milliseconds), and returns the number of changed service requests (matters):
 /// - Escalates overdue matters to the subdistrict.
 /// - Scores matters as 5 if the citizen did not evaluate them in time.
 /// - Dispatches matters whose department now has a partner.
@@ -171,7 +172,7 @@ pub async fn apply_deadlines(services: &CommunityServices, now: i64) -> Result<u
     page::combine_results([overdue, unscored, dispatch_unassigned(services, unassigned).await])
 }
 
-/// Applies `change` to each matter that the scan selects.
+/// Applies `change` to the service requests that the paged query selects, saves them, and returns how many were processed.
 async fn update_matching(
     services: &CommunityServices,
     scan: Scan<Option<Matter>>,
@@ -198,10 +199,10 @@ async fn change_all(services: &CommunityServices, page: &[Option<Matter>], chang
     work.save().await
 }
 
-/// Dispatches in-progress matters whose department now has a partner.
+/// Dispatches in-progress service requests whose department now has a partner, and returns their number.
 ///
-/// This scans all in-progress matters, so it stops for the day once none is left, and `dispatched_on` records that day. Partner
-/// coverage only changes with the date or with the partner files, which restart the task.
+/// This scans all in-progress requests, so it stops for the day once none is left, and stores that day in `dispatched_on`.
+/// Partner coverage only changes with the date or with the partner files, which restart the task.
 pub(super) async fn dispatch_in_progress(services: &CommunityServices, dispatched_on: &mut Option<Date>) -> Result<usize, Error> {
     let today = Some(clock::today());
     if *dispatched_on == today {
@@ -214,12 +215,14 @@ pub(super) async fn dispatch_in_progress(services: &CommunityServices, dispatche
     Ok(dispatched)
 }
 
-/// Returns `department/division prefix` for everything that a partner serves today.
+/// Returns `department/division prefix` for each department and area whose service requests a partner handles under an
+/// agreement valid today.
 fn served_today(services: &CommunityServices) -> Vec<String> {
     partners::department_coverage(&services.agreements, clock::today()).map(|(_, no, prefix)| format!("{no}/{prefix}")).collect()
 }
 
-/// Dispatches matters whose department had no partner file at first and has one now.
+/// Dispatches the service requests that `scan` selects, whose department had no partner file at first and has one now. Returns
+/// how many were processed.
 async fn dispatch_unassigned(services: &CommunityServices, scan: Scan<String>) -> Result<usize, Error> {
     let mut pages = scan.pages(&services.store);
     while let Some(rows) = pages.read().await? {

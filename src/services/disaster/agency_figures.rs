@@ -39,8 +39,9 @@ pub struct AgencyFigures {
     pub figures: BTreeMap<String, Value>,
 }
 
-/// Parses a file of published figures: `{"event": …, "reports": [{"source", "as_of", figures…}]}`. If `event_no` is not
-/// given, it is derived from the event's hazard, start date and first division.
+/// Parses a file of disaster figures that other agencies published: `{"event": …, "reports": [{"source", "as_of", figures…}]}`.
+/// Returns the disaster's event number and the figures. If `event_no` is not given, it is derived from the hazard, start date
+/// and first division.
 ///
 /// # Errors
 /// The file is invalid.
@@ -85,7 +86,8 @@ fn published(report: &Map<String, Value>) -> Option<AgencyFigures> {
     (as_of > 0).then(|| AgencyFigures { source, as_of: clock::rfc3339_of(as_of), figures })
 }
 
-/// Stores published figures, replacing any with the same source and time.
+/// Stores the figures that other agencies published about the disaster `event_no`, replacing any with the same agency and time,
+/// and logs the actor `by` in the audit ledger.
 ///
 /// # Errors
 /// The database failed.
@@ -100,7 +102,8 @@ pub async fn save_figures(store: &Store, event_no: &str, all: &[AgencyFigures], 
     tx.commit().await
 }
 
-/// Deletes the event's stored figures for the sources and times in `all`, and returns how many entries were deleted.
+/// Deletes the stored figures of other agencies about the disaster `event_no` for the agencies and times in `all`, and logs the
+/// actor `by` in the audit ledger. Returns how many entries were deleted.
 ///
 /// # Errors
 /// None of them is stored, or the database failed.
@@ -120,7 +123,8 @@ pub async fn remove(store: &Store, event_no: &str, all: &[AgencyFigures], by: Ac
     Ok(removed)
 }
 
-/// Loads the figures published up to `at` for an event and the events merged into it, ordered by time and source.
+/// Loads the figures that other agencies published up to `at` (Unix milliseconds) for a disaster and the disasters merged into
+/// it, ordered by time and agency.
 ///
 /// # Errors
 /// The database failed.
@@ -133,8 +137,9 @@ pub async fn load_figures(store: &Store, event_no: &str, at: i64) -> Result<Vec<
     Ok(repository::figures(store, event_no, at).await?.into_iter().map(parse).collect())
 }
 
-/// Returns the indicators on which two agencies, or an agency and the hub, disagree. Only each agency's latest value counts,
-/// so `published` must be sorted oldest first, as [`load_figures`] returns it.
+/// Returns the codes of the disaster indicators, such as deaths, on which two agencies disagree, or an agency and the hub's
+/// `own` totals. Only each agency's latest value counts, so `published` must be sorted oldest first, as [`load_figures`]
+/// returns it.
 pub fn conflicts(own: &BTreeMap<String, Value>, published: &[AgencyFigures]) -> Vec<String> {
     let number = |value: &Value| value.to_string().trim_matches('"').parse::<Decimal>().ok();
     let all = published.iter().map(|one| (Some(&one.source), &one.figures)).chain([(None, own)]);

@@ -39,10 +39,11 @@ impl Level {
     }
 }
 
-/// Returns the deadline for a level to forward a report, or `None` if the report type has no deadline.
+/// Returns the deadline (Unix milliseconds) for an administrative level to forward a disaster report with figures as of
+/// `as_of`, or `None` if the report type has no deadline.
 ///
-/// `since` is when the level received the report. For a county, it is the start of the disaster (initial report) or the time
-/// of the figures (verified report).
+/// `since` is when the level received the report. For a county, it is the start of the disaster (initial report) or the time of
+/// the figures (verified report).
 pub fn due(report_type: &str, level: Level, as_of: i64, since: i64) -> Option<i64> {
     match report_type {
         "INITIAL" => Some(since + INITIAL),
@@ -54,12 +55,14 @@ pub fn due(report_type: &str, level: Level, as_of: i64, since: i64) -> Option<i6
     }
 }
 
-/// Returns the seconds by which `done` missed the deadline, or 0 if on time.
+/// Returns the seconds by which `done` is after the deadline `due`, both in Unix milliseconds. Returns 0 if it is on time or
+/// there is no deadline.
 pub fn seconds_late(due: Option<i64>, done: i64) -> i64 {
     due.map_or(0, |due| ((done - due) / 1000).max(0))
 }
 
-/// Returns when a level's next report is due after a report with figures as of `as_of`. Returns `None` after a final report.
+/// Returns the deadline (Unix milliseconds) for an administrative level's next disaster report after one with figures as of
+/// `as_of`. Reports are daily, or every ten days for a drought. Returns `None` after a final report.
 pub fn next_due(report_type: &str, level: Level, hazard: &str, as_of: i64) -> Option<i64> {
     let days = if hazard.starts_with(DROUGHT) { 9 } else { 0 };
     // 24:00 is the last moment of the day. Some senders write it as 23:59.
@@ -72,7 +75,8 @@ pub(super) fn end_of_day(at: i64) -> i64 {
     next(at - 1, Time::MIDNIGHT)
 }
 
-/// Returns the next instant with this time of day in China. Uses plain arithmetic, because the calendar ends at 9999-12-31.
+/// Returns the first instant after `after` at which the time of day in China is `clock`, in Unix milliseconds. Uses plain
+/// arithmetic, because the calendar ends at 9999-12-31.
 fn next(after: i64, clock: Time) -> i64 {
     let first = ((clock - Time::MIDNIGHT).whole_seconds() - i64::from(CHINA.whole_seconds())) * 1000;
     after + DAY_MS - (after - first).rem_euclid(DAY_MS)

@@ -25,8 +25,8 @@ pub async fn store_reports<'a>(tx: &mut Tx, keys: &Keys, events: impl Iterator<I
     Ok(())
 }
 
-/// Groups the events by report, dropping stale versions. All other versions are kept, because resubmitting a report resets
-/// its approvals.
+/// Groups disaster report events by report key, dropping a version whose number is lower than an earlier one's. All other
+/// versions are kept, because resubmitting a report resets its approvals.
 fn versions_by_report<'a>(reports: &[&'a Event]) -> Vec<Vec<&'a Event>> {
     let mut versions = BTreeMap::<&str, Vec<&Event>>::new();
     for &event in reports {
@@ -48,7 +48,8 @@ async fn store(tx: &mut Tx, versions: Vec<&Event>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the batch's latest event for each subject.
+/// Returns the event with the highest version number for each subject (the source's key of a disaster report). On a tie, the
+/// later event wins.
 fn latest_by_subject<'a>(reports: &[&'a Event]) -> Vec<&'a Event> {
     let mut last: BTreeMap<&str, &Event> = BTreeMap::new();
     for &event in reports {
@@ -59,8 +60,8 @@ fn latest_by_subject<'a>(reports: &[&'a Event]) -> Vec<&'a Event> {
     last.into_values().collect()
 }
 
-/// Returns the report key, falling back to the subject. A source may use its own row keys, and a deletion may carry only the
-/// subject.
+/// Returns the `report_key` of a disaster report event, falling back to the event's subject. A source may use its own row keys,
+/// and a deletion may carry only the subject.
 fn key_of(event: &Event) -> &str {
     event.data.record["report_key"].as_str().unwrap_or(&event.subject)
 }

@@ -50,7 +50,7 @@ pub const NO_REASON: Code = Code::new(7513);
 pub const BELOW_THRESHOLD: Code = Code::new(7514);
 /// A file of published figures cannot be read.
 pub const BAD_FIGURES: Code = Code::new(7515);
-/// The event has no reports, or the event number is invalid.
+/// The disaster has no reports, or its event number is invalid.
 pub const NO_EVENT: Code = Code::new(7516);
 
 /// A county approved a report with open plausibility questions without giving an explanation.
@@ -71,12 +71,13 @@ pub fn level(division: &str) -> u8 {
     }
 }
 
-/// Returns a prefix that identifies an area under both its old and its new division code.
+/// Returns a prefix of an administrative division code that is the same for the area's old and new code, if it was renumbered.
 fn canonical_prefix(code: &str) -> &str {
     model::china::division::stem_in(code, i32::MAX)
 }
 
-/// Returns the [`canonical_prefix`] of the county that contains `division`.
+/// Returns the code prefix of the county that contains `division`. It is the same for the county's old and new code (see
+/// [`canonical_prefix`]).
 fn county_of(division: &str) -> &str {
     canonical_prefix(division.get(..6).unwrap_or(division))
 }

@@ -6,7 +6,8 @@ use super::{
 };
 use db::{Error, Store};
 
-/// Loads the reports of an event, and of the events merged into it, from divisions whose code starts with `prefix`.
+/// Loads the reports of the disaster `event_no`, and of the disasters merged into it, from divisions whose code starts with
+/// `prefix`. Adds each township's population if it is known.
 ///
 /// # Errors
 /// The database failed.
@@ -20,7 +21,7 @@ pub async fn load(store: &Store, event_no: &str, prefix: &str) -> Result<Vec<Rep
     Ok(reports)
 }
 
-/// Returns the event that this event was merged into, or its own number if it is not merged.
+/// Returns the event number of the disaster that `event_no` was merged into, or `event_no` itself if it is not merged.
 ///
 /// # Errors
 /// The database failed.
@@ -36,7 +37,7 @@ pub async fn events(store: &Store) -> Result<Vec<EventSummary>, Error> {
     events_below(store, &[""]).await
 }
 
-/// Lists the events reported by divisions whose code starts with one of `prefixes`, most recently updated first.
+/// Lists the disasters reported by divisions whose code starts with one of `prefixes`, most recently updated first.
 ///
 /// # Errors
 /// The database failed.

@@ -32,7 +32,8 @@ pub struct MinistryOverview<'a> {
     pub may_report: bool,
 }
 
-/// Builds the overview of what `office` can submit to the ministry at time `at`.
+/// Compares the verified figures of a disaster with those already submitted to the ministry, as of `at` (Unix milliseconds),
+/// and lists the reports that the office with the division code `office` can submit.
 pub fn ministry_overview<'a>(event_no: &str, reports: &'a [Report], office: &str, at: i64) -> MinistryOverview<'a> {
     let province = level(office) == 1;
     let states = if province { &BY_PROVINCE[..] } else { &BY_COUNTY[..] };
@@ -65,7 +66,8 @@ pub fn ministry_overview<'a>(event_no: &str, reports: &'a [Report], office: &str
     }
 }
 
-/// Marks the reports that fail `counts` as returned, so that they keep their sequence numbers but add no figures.
+/// Returns a copy of the disaster reports in which those that fail `counts` are marked as returned, so that they leave no gap
+/// in their division's report numbering but add no figures.
 fn exclude_others(reports: &[Report], counts: impl Fn(&Report) -> bool) -> Vec<Report> {
     let one = |report: &Report| {
         let status = if counts(report) { report.status.as_str() } else { "RETURNED" };
@@ -85,8 +87,8 @@ fn as_sent(reports: &[Report]) -> Vec<Report> {
     all
 }
 
-/// Returns the last report of each division, from reports sorted by division and sequence. A "no change" report does not hide
-/// earlier unverified figures.
+/// Returns the last disaster report of each division, from reports sorted by division and report number. A "no change" report
+/// does not hide an earlier report with unverified figures.
 fn newest(reports: &[Report], is_verified: impl Fn(&Report) -> bool) -> Vec<&Report> {
     let mut last: Vec<&Report> = Vec::new();
     for report in reports {

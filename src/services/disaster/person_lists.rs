@@ -29,7 +29,8 @@ pub struct PersonList {
     pub persons: Vec<Value>,
 }
 
-/// Replaces the stored person lists of routed reports. A report without lists removes its earlier lists.
+/// Replaces the encrypted person lists, such as the dead and missing, of these disaster reports. A report without lists removes
+/// its earlier lists.
 ///
 /// Lists are keyed by the event's subject, because a deletion may carry nothing else and must always remove them.
 pub(super) async fn store_lists(tx: &mut Tx, keys: &Keys, reports: &[&Event]) -> Result<(), Error> {
@@ -54,7 +55,8 @@ pub(super) async fn store_lists(tx: &mut Tx, keys: &Keys, reports: &[&Event]) ->
     Ok(())
 }
 
-/// Loads a report's person lists. With `unmasked`, names and ID numbers are unmasked and the required reason is recorded.
+/// Loads and decrypts the person lists, such as the dead and missing, of a disaster report. Names and resident ID numbers are
+/// masked unless `unmasked` is set, which requires a `reason` that is logged in the report's action history.
 ///
 /// # Errors
 /// The report has no lists, or the database failed.
@@ -81,7 +83,8 @@ pub async fn read(store: &Store, keys: &Keys, report: &str, unmasked: bool, reas
     rows.into_iter().map(list).collect()
 }
 
-/// Masks a person for anyone who may see the report. Drops the note, because it may state a cause of death.
+/// Masks the name and resident ID number in one entry of a disaster report's person list. Drops the note, because it may state
+/// a cause of death.
 fn masked(person: Value) -> Value {
     let text = |field: &str| person[field].as_str().map(mask);
     json!({ "name": text("name"), "id_number": text("id_number"), "division_code": person["division_code"] })

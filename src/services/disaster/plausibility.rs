@@ -74,8 +74,8 @@ const UNIT_ERRORS: [(i64, &str, bool); 4] = [
     (10_000, "a plain count instead of 万, or 万元 instead of 亿元", false),
 ];
 
-/// Runs the plausibility checks and returns the findings by report key. Each report is compared with the earlier reports of
-/// its division. Returned reports are ignored.
+/// Checks disaster reports for implausible figures, and returns the findings by report key. Each report is compared with the
+/// earlier reports of its division. Reports that were returned for correction are ignored.
 pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<&'a str, Vec<Fault>> {
     let mut places: BTreeMap<&str, Vec<&'a Report>> = BTreeMap::new();
     for report in reports.into_iter().filter(|report| report.status != "RETURNED") {
@@ -111,7 +111,7 @@ pub fn questions<'a>(reports: impl IntoIterator<Item = &'a Report>) -> BTreeMap<
     all
 }
 
-/// Sorts a division's reports by sequence number within an event, and by time across merged events.
+/// Sorts a division's reports by their serial number (`seq`) within one disaster, and by time across merged disasters.
 fn in_order(mut reports: Vec<&Report>) -> Vec<&Report> {
     reports.sort_by_key(|report| report.seq);
     let mut newest: BTreeMap<&str, (i64, i64)> = BTreeMap::new();
@@ -181,7 +181,8 @@ fn population(report: &Report) -> Option<Fault> {
         .then(|| fault().expected("at most 1.2 times the population"))
 }
 
-/// Flags a figure that changed by roughly a unit conversion factor, with some tolerance for real growth.
+/// Returns a plausibility finding if the disaster indicator `code` changed between two reports by roughly a unit conversion
+/// factor, with some tolerance for real growth.
 fn unit_error(code: &str, previous: Decimal, current: Decimal) -> Option<Fault> {
     if previous <= Decimal::ZERO || current <= Decimal::ZERO {
         return None;
@@ -207,7 +208,8 @@ fn fallen(report: &Report, code: &str, previous: Decimal, current: Decimal) -> O
     Some(question(FALLEN, code, format!("{code} was {previous} and is {current}")).expected(expected))
 }
 
-/// Flags an omitted cumulative figure, which would lower the totals as if it were zero.
+/// Returns a plausibility finding for a cumulative indicator `code` that had a positive `previous` value and that this report
+/// omits without explanation. It would lower the totals as if it were zero.
 fn left_out(report: &Report, code: &str, previous: Decimal) -> Option<Fault> {
     let fault = || question(LEFT_OUT, code, format!("{code} was {previous} and is now missing"));
     (previous > Decimal::ZERO && !FLUCTUATING.contains(&code) && !is_explained(report))

@@ -3,8 +3,8 @@
 use model::china::codes::CodeLists;
 use telemetry::log::redact_numbers;
 
-/// Blanks out personal numbers in a reason. Disaster event numbers are similarly long but are kept, because they identify the
-/// event or report.
+/// Blanks out personal numbers, such as resident ID and bank card numbers, in the reason that an office typed. Disaster event
+/// numbers are similarly long but are kept, because they identify the disaster or report.
 pub(super) fn redact_reason(reason: &str) -> String {
     let (mut out, mut rest) = (String::new(), reason.trim());
     while let Some(number) = rest.split(|c: char| !c.is_ascii_digit()).find(|digits| is_event_no(digits))
@@ -18,8 +18,8 @@ pub(super) fn redact_reason(reason: &str) -> String {
     out
 }
 
-/// Returns whether the digits form an event number: hazard, date, division and serial. No ID or card number starts with a
-/// hazard code.
+/// Returns whether the digits form a 22-digit disaster event number: hazard, date, division and serial. No resident ID or card
+/// number starts with a hazard code.
 fn is_event_no(digits: &str) -> bool {
     digits.len() == 22
         && matches!(&digits[6..8], "19" | "20")

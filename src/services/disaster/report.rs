@@ -42,13 +42,14 @@ pub struct Report {
 }
 
 impl Report {
-    /// Returns the level whose deadline applies. Townships use the county's deadline.
+    /// Returns the administrative level whose deadline applies to this disaster report: the prefecture for a prefecture's own
+    /// report, otherwise the county.
     pub(super) fn deadline_level(&self) -> Level {
         if level(&self.division) == 2 { Level::Prefecture } else { Level::County }
     }
 
-    /// Returns the seconds by which the report missed its deadline. `report.vrl` of the adapter `disaster-report` has the
-    /// same rule.
+    /// Returns the seconds by which the report was submitted after its deadline, or 0 if it was on time. `report.vrl` of the
+    /// adapter `disaster-report` has the same rule.
     pub fn seconds_late(&self) -> i64 {
         let due_at = |level: Level, since: i64| deadlines::due(&self.report_type, level, self.as_of, since);
         let county = due_at(Level::County, if self.report_type == "FINAL" { self.as_of } else { self.occurred_at });
@@ -60,8 +61,8 @@ impl Report {
         deadlines::seconds_late(due, self.submitted_at)
     }
 
-    /// Returns whether no higher office has approved the report yet, so that its questions are still open. A report that a
-    /// county or prefecture enters itself arrives as checked by that office.
+    /// Returns whether no higher office has approved the report yet, so that its plausibility findings are still open. A report
+    /// that a county or prefecture enters itself arrives as checked by that office.
     pub fn is_unchecked(&self) -> bool {
         matches!((self.status.as_str(), level(&self.division)), ("ENTERED", _) | ("COUNTY_CHECKED", 3) | ("PREF_CHECKED", 2))
     }
@@ -73,7 +74,8 @@ impl Report {
             || self.indicators.iter().any(|(code, value)| !value.is_zero() && previous.get(code) != Some(value))
     }
 
-    /// Returns the division's figures after applying this report to `previous`.
+    /// Returns the division's disaster figures after this report. They replace the `previous` figures, except that a "no
+    /// change" (`ZERO`) report keeps those that it omits or gives as zero.
     pub(super) fn apply_to_figures(&self, previous: &Figures) -> Figures {
         let mut figures = self.indicators.clone();
         if self.report_type == "ZERO" {
@@ -90,7 +92,8 @@ pub(super) fn millis(text: &str) -> i64 {
     OffsetDateTime::parse(text, &Rfc3339).map_or(0, |moment| moment.unix_timestamp() * 1000)
 }
 
-/// Parses stored indicators into exact decimals. Counts are JSON numbers, while areas and losses are strings.
+/// Parses a disaster report's stored JSON figures into exact decimals by indicator code. Counts are JSON numbers, while areas
+/// and losses are strings.
 ///
 /// The schema has no upper limit for counts. They are capped at `i64::MAX`, as in every view, so that sums and shares cannot
 /// overflow. A capped count is still absurd, so the plausibility checks flag it.

@@ -52,7 +52,8 @@ pub struct StepOutcome {
     pub late: i64,
 }
 
-/// Validates an office's step and applies it to the report with this key.
+/// Validates and saves an office's action (approve, return or submit to the ministry) on the disaster report with this key.
+/// Returns the new status and how late the action was.
 ///
 /// # Errors
 /// The report is unknown or has changed since the officer saw it, the office is not the responsible level, the transition is
@@ -186,8 +187,8 @@ pub async fn separate(store: &Store, event_no: &str, reason: &str, by: Actor<'_>
     Ok(into)
 }
 
-/// Records in the ledger who changed the figures of these events. The ledger is permanent, so input that is not an event
-/// number is masked. The reason is omitted because it may name victims.
+/// Appends an audit ledger entry saying that `by` made `decision` about the disasters with these event numbers. The ledger is
+/// permanent, so input that is not an event number is masked. The reason is omitted because it may name victims.
 pub(super) async fn audit_decision(tx: &mut Tx, by: Actor<'_>, decision: &str, events: &[&str]) -> Result<(), db::Error> {
     let is_number = |event: &str| event.len() == 22 && event.bytes().all(|digit| digit.is_ascii_digit());
     let of = events.iter().map(|&event| if is_number(event) { event } else { "***" }).collect::<Vec<_>>().join(" ");

@@ -91,7 +91,8 @@ fn report(row: &Row) -> Report {
     }
 }
 
-/// Inserts or updates the reports in these events. Each report may occur only once.
+/// Inserts or updates the disaster reports in these events, ignoring stale versions. An update resets the report's approvals.
+/// Each report key may occur only once in `events`.
 pub(super) async fn upsert_reports(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
     let rows: Vec<Value> = events.iter().copied().map(report_row).collect();
     tx.execute(UPSERT, &[Value::Array(rows).to_string().into()]).await?;
@@ -106,8 +107,8 @@ pub(super) async fn delete_reports(tx: &mut Tx, keys: &[&str]) -> Result<(), Err
     Ok(())
 }
 
-/// Loads the reports of an event, and of the events merged into it, from divisions whose code starts with `prefix`. Their
-/// population is 0.
+/// Loads the reports of the disaster `event_no`, and of the disasters merged into it, from divisions whose code starts with
+/// `prefix`. The `population` field is left at 0.
 pub(super) async fn reports(store: &Store, event_no: &str, prefix: &str) -> Result<Vec<Report>, Error> {
     // Use one `IN` list, because with `OR` PostgreSQL scans the reports of all disasters. Use a range, because each of
     // hundreds of reports submitted together queries for its own division.
@@ -124,7 +125,8 @@ pub(super) async fn find_report(tx: &mut Tx, key: &str) -> Result<Option<Report>
     Ok(tx.read(&sql, &[key.into()]).await?.first().map(report))
 }
 
-/// Sets a report's status. Returns false if its revision or status has changed since it was loaded.
+/// Sets a disaster report's status to `to` with the office's `reason`, and stores `at` as the approval time if `to` is an
+/// approval. Returns `false` if its revision or status has changed since it was loaded.
 pub(super) async fn set_status(tx: &mut Tx, report: &Report, to: &str, reason: &str, at: i64) -> Result<bool, Error> {
     let sql = "UPDATE disaster_report SET status = $2, reason = $3, \
                county_at = CASE WHEN $2 = 'COUNTY_CHECKED' THEN $4 ELSE county_at END, \
@@ -135,7 +137,7 @@ pub(super) async fn set_status(tx: &mut Tx, report: &Report, to: &str, reason: &
     Ok(tx.execute(sql, &args).await? > 0)
 }
 
-/// An event with the number of its reports and places, and the time of its newest figures.
+/// A disaster with the number of its reports and reporting divisions, and the time of its newest figures.
 #[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
 pub struct EventSummary {
     pub event_no: String,
@@ -148,7 +150,7 @@ pub struct EventSummary {
     pub merged_into: String,
 }
 
-/// Summarizes the events reported by divisions whose code starts with one of `prefixes`, most recently updated first.
+/// Summarizes the disasters reported by divisions whose code starts with one of `prefixes`, most recently updated first.
 pub(super) async fn events(store: &Store, prefixes: &[&str]) -> Result<Vec<EventSummary>, Error> {
     let rows = store.read(EVENTS, &[db::Arg::rows(prefixes)]).await?;
     Ok(rows
@@ -178,7 +180,7 @@ pub struct RecordedStep {
     pub late: i64,
 }
 
-/// Adds a step on a report to the action journal.
+/// Appends an office's action (approve, return or submit) to the action history of a disaster report.
 pub(super) async fn insert_step(tx: &mut Tx, report: &Report, step: RecordedStep) -> Result<(), Error> {
     let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late, officer) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8)";
@@ -196,7 +198,7 @@ pub(super) async fn insert_step(tx: &mut Tx, report: &Report, step: RecordedStep
     Ok(())
 }
 
-/// Lists the steps taken on a report, newest first.
+/// Lists the approvals, returns and submissions of the disaster report with this key, newest first.
 ///
 /// # Errors
 /// The database failed.
@@ -228,7 +230,8 @@ pub struct MinistrySubmission {
     pub late: i64,
 }
 
-/// Lists the submissions for an event and the events merged into it, newest first.
+/// Lists the submissions to the ministry for a disaster and the disasters merged into it, newest first. Counts only reports
+/// from divisions whose code starts with `prefix`.
 ///
 /// # Errors
 /// The database failed.
@@ -254,12 +257,12 @@ pub async fn sent(store: &Store, event_no: &str, prefix: &str) -> Result<Vec<Min
     Ok(store.read(sql, &[event_no.into(), prefix.into()]).await?.iter().map(sent).collect())
 }
 
-/// Returns the event that an event is merged into.
+/// Returns the event number of the disaster that `event_no` is merged into, or `None` if it is not merged.
 pub(super) async fn merge_target(store: &Store, event_no: &str) -> Result<Option<String>, Error> {
     Ok(store.read(MERGE_TARGET, &[event_no.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Like [`merge_target`], inside a transaction.
+/// Returns the disaster that `event_no` is merged into, if any, like [`merge_target`] but inside a transaction.
 pub(super) async fn merge_target_in(tx: &mut Tx, event_no: &str) -> Result<Option<String>, Error> {
     Ok(tx.read(MERGE_TARGET, &[event_no.into()]).await?.first().map(|row| row.text(0)))
 }
@@ -273,7 +276,8 @@ pub(super) struct MergeCounts {
     pub target_reports: i64,
 }
 
-/// Counts the reports and merges of two events.
+/// Counts the reports of the disasters `from` and `into`, and the existing merges that would form a chain if `from` were merged
+/// into `into`.
 pub(super) async fn merge_counts(tx: &mut Tx, from: &str, into: &str) -> Result<MergeCounts, Error> {
     let sql = "SELECT (SELECT COUNT(*) FROM disaster_report WHERE event_no = $1), \
                (SELECT COUNT(*) FROM disaster_merge WHERE event_no = $2 OR into_event = $1), \
@@ -285,7 +289,8 @@ pub(super) async fn merge_counts(tx: &mut Tx, from: &str, into: &str) -> Result<
         .unwrap_or_default())
 }
 
-/// Merges an event into another. An earlier merge of the event moves to the action journal.
+/// Stores that the disaster with the event number `from` is merged into `into`. An earlier merge of `from` moves to the action
+/// history.
 pub(super) async fn save_merge(tx: &mut Tx, from: &str, into: &str, reason: &str) -> Result<(), Error> {
     tx.execute(FORMER_MERGE, &[from.into()]).await?;
     let sql = "INSERT INTO disaster_merge (event_no, into_event, reason, at) VALUES ($1, $2, $3, $4) \
@@ -294,7 +299,7 @@ pub(super) async fn save_merge(tx: &mut Tx, from: &str, into: &str, reason: &str
     Ok(())
 }
 
-/// Ends the merge of an event, and records both the merge and its end in the action journal.
+/// Undoes the merge of the disaster `event_no` into another, and writes both the merge and its end to the action history.
 pub(super) async fn end_merge(tx: &mut Tx, event_no: &str, reason: &str) -> Result<(), Error> {
     tx.execute(FORMER_MERGE, &[event_no.into()]).await?;
     let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'separate', '', $2, $3, 0)";
@@ -320,7 +325,7 @@ pub(super) struct StoredPersonList {
     pub body: String,
 }
 
-/// Deletes all person lists of these reports.
+/// Deletes all person lists, such as the dead and missing, of the disaster reports with these keys.
 pub(super) async fn delete_person_lists(tx: &mut Tx, reports: &[&str]) -> Result<(), Error> {
     let ids: Vec<Value> = reports.iter().map(|report| json!([report])).collect();
     let sql = "DELETE FROM disaster_ledger WHERE report_key IN (SELECT value ->> 0 FROM {rows})";
@@ -328,7 +333,7 @@ pub(super) async fn delete_person_lists(tx: &mut Tx, reports: &[&str]) -> Result
     Ok(())
 }
 
-/// Inserts person lists.
+/// Inserts the encrypted person lists, such as the dead and missing, of disaster reports.
 pub(super) async fn insert_person_lists(tx: &mut Tx, lists: &[NewPersonList<'_>]) -> Result<(), Error> {
     let rows: Vec<_> = lists.iter().map(|list| (list.report, list.kind, list.entries, &list.body)).collect();
     let sql = "INSERT INTO disaster_ledger (report_key, kind, entries, body) \
@@ -337,14 +342,14 @@ pub(super) async fn insert_person_lists(tx: &mut Tx, lists: &[NewPersonList<'_>]
     Ok(())
 }
 
-/// Loads a report's person lists, ordered by kind.
+/// Loads the encrypted person lists, such as the dead and missing, of the disaster report with this key, ordered by kind.
 pub(super) async fn person_lists(store: &Store, report: &str) -> Result<Vec<StoredPersonList>, Error> {
     let sql = "SELECT kind, entries, body FROM disaster_ledger WHERE report_key = $1 ORDER BY kind";
     let rows = store.read(sql, &[report.into()]).await?;
     Ok(rows.iter().map(|row| StoredPersonList { kind: row.text(0), entries: row.int(1), body: row.text(2) }).collect())
 }
 
-/// Records in the action journal that a report's person lists were read unmasked.
+/// Logs in a disaster report's action history that its person lists were read with unmasked names and ID numbers, and why.
 pub(super) async fn record_unmasked_read(store: &Store, report: &str, reason: &str) -> Result<(), Error> {
     let sql = "INSERT INTO disaster_act (report_key, revision, act, office, reason, at, late) VALUES ($1, 0, 'read-ledger', '', $2, $3, 0)";
     store.write(sql, &[report.into(), reason.into(), clock::millis().into()]).await?;
@@ -359,7 +364,7 @@ pub(super) struct StoredFigures {
     pub figures: String,
 }
 
-/// Stores an agency's figures, replacing any with the same source and time.
+/// Stores the figures that another agency published about a disaster, replacing any with the same agency and time.
 pub(super) async fn save_figures(tx: &mut Tx, event_no: &str, one: StoredFigures) -> Result<(), Error> {
     let sql = "INSERT INTO disaster_figure (event_no, source, as_of, figures, at) VALUES ($1, $2, $3, $4, $5) \
                ON CONFLICT (event_no, source, as_of) DO UPDATE SET figures = excluded.figures, at = excluded.at";
@@ -367,13 +372,15 @@ pub(super) async fn save_figures(tx: &mut Tx, event_no: &str, one: StoredFigures
     Ok(())
 }
 
-/// Deletes an agency's figures for one time, and returns the number of deleted entries.
+/// Deletes the figures that the agency `source` published about a disaster for the time `as_of` (Unix milliseconds), and
+/// returns the number of deleted entries.
 pub(super) async fn delete_figures(tx: &mut Tx, event_no: &str, source: &str, as_of: i64) -> Result<u64, Error> {
     let sql = "DELETE FROM disaster_figure WHERE event_no = $1 AND source = $2 AND as_of = $3";
     tx.execute(sql, &[event_no.into(), source.into(), as_of.into()]).await
 }
 
-/// Loads the figures published up to `at` for an event and the events merged into it, ordered by time and source.
+/// Loads the figures that other agencies published up to `at` (Unix milliseconds) for a disaster and the disasters merged into
+/// it, ordered by time and agency.
 pub(super) async fn figures(store: &Store, event_no: &str, at: i64) -> Result<Vec<StoredFigures>, Error> {
     let sql = "SELECT source, as_of, figures FROM disaster_figure WHERE as_of <= $2 AND event_no IN \
                (SELECT CAST($1 AS TEXT) UNION SELECT event_no FROM disaster_merge WHERE into_event = $1) ORDER BY as_of, source, event_no";
@@ -395,7 +402,7 @@ pub(super) struct TownshipPopulation {
     pub people: i64,
 }
 
-/// Inserts or updates populations. Each unit may occur only once.
+/// Inserts or updates the populations of communities and villages. Each may occur only once in `units`.
 pub(super) async fn save_populations(tx: &mut Tx, units: &[UnitPopulation<'_>]) -> Result<(), Error> {
     let rows: Vec<Value> = units.iter().map(|one| json!([one.unit, one.township, one.people])).collect();
     let sql = "INSERT INTO unit_population (unit, township, population) SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT) \
@@ -404,7 +411,8 @@ pub(super) async fn save_populations(tx: &mut Tx, units: &[UnitPopulation<'_>]) 
     Ok(())
 }
 
-/// Sums the stored populations of these townships.
+/// Returns, for each of these townships, the number of its communities and villages with a stored population, and their total
+/// population.
 pub(super) async fn township_populations(store: &Store, townships: &BTreeSet<&String>) -> Result<Vec<TownshipPopulation>, Error> {
     let sql = "SELECT township, COUNT(*), CAST(SUM(population) AS BIGINT) FROM unit_population \
                WHERE unit <> township AND township IN (SELECT value ->> 0 FROM {rows}) GROUP BY township";
@@ -413,7 +421,8 @@ pub(super) async fn township_populations(store: &Store, townships: &BTreeSet<&St
     Ok(read.iter().map(|row| TownshipPopulation { township: row.text(0), units: row.int(1), people: row.int(2) }).collect())
 }
 
-/// Returns the event IDs of the final reports about a disaster, including merged ones, in the divisions under `stem`.
+/// Returns the event IDs of the reports submitted to the ministry about a disaster and those merged into it, from divisions
+/// whose code starts with `stem`.
 ///
 /// # Errors
 /// The database failed.
@@ -432,7 +441,8 @@ pub struct UncheckedReports {
     pub reports: i64,
 }
 
-/// Counts by disaster the reports in `status` since `since`, in the divisions under `stem`.
+/// Counts, for each disaster, the reports that await approval in `status`, have figures as of `since` (Unix milliseconds) or
+/// later, and come from divisions whose code starts with `stem`.
 ///
 /// # Errors
 /// The database failed.
@@ -456,7 +466,7 @@ pub struct ReportLocation {
     pub division: String,
 }
 
-/// Finds the reports that have this key.
+/// Returns the path (`<event number>/<report key>`) and division of each disaster report with this key.
 ///
 /// # Errors
 /// The database failed.

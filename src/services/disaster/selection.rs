@@ -33,8 +33,8 @@ impl EffectiveFigures<'_> {
         ["A03", "A04"].iter().filter_map(|code| self.figures.get(*code)).sum()
     }
 
-    /// Combines two entries for the same area, taking the newer report and the newer figures. A "no change" report in one
-    /// event does not discard the figures of the other.
+    /// Combines one area's figures from two merged disasters or two division codes, taking the newer report and the newer
+    /// figures. A "no change" report in one does not discard the figures of the other.
     fn or_newer(self, other: Self) -> Self {
         let time = |report: &Report| (report.as_of, report.submitted_at);
         let stated = |one: &Self| (one.stated.has_new_figures(&BTreeMap::new()), time(one.stated));
@@ -45,7 +45,8 @@ impl EffectiveFigures<'_> {
     }
 }
 
-/// Returns each division's newest effective figures as of `at`, and lists returned and excluded reports in `places`.
+/// Returns, by division code, the newest disaster figures that count as of `at` (Unix milliseconds), and adds returned and
+/// excluded reports to `places`.
 pub(super) fn newest<'a>(
     reports: &[&'a Report],
     at: i64,
@@ -69,7 +70,8 @@ pub(super) fn newest<'a>(
     newest.into_values().map(|counted| (counted.report.division.clone(), counted)).collect()
 }
 
-/// Computes the effective figures from one division's reports for one event, given in sequence order.
+/// Returns the figures that count as of `at` from one division's reports on one disaster, given in order of their serial
+/// number, or `None` if no report counts. Adds returned and excluded reports to `places`.
 fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut ReportingStatus) -> Option<EffectiveFigures<'a>> {
     let (mut expected, mut newest_as_of, mut counted) = (1, i64::MIN, None::<EffectiveFigures<'a>>);
     // The earliest `as_of` seen so far that is later than `at`.

@@ -36,12 +36,14 @@ impl ReportAction {
     }
 }
 
-/// Returns whether this office may take the action in the report's current state.
+/// Returns whether the office with the division code `office` may approve, return or submit (`act`) the disaster report in its
+/// current state.
 pub fn may_act(report: &Report, act: ReportAction, office: &str) -> bool {
     next_status(report, act, office).is_ok()
 }
 
-/// Returns the report's state after the action, if the office is responsible and the state machine allows the transition.
+/// Returns the disaster report's state after the action. Fails if the office with the division code `office` is not responsible
+/// now, or the state machine does not allow the transition.
 pub(super) fn next_status(report: &Report, act: ReportAction, office: &str) -> Result<&'static str, Fault> {
     let above = report.division.starts_with(stem(office)) && level(office) < 4;
     let to = match (act, level(office)) {
@@ -75,10 +77,10 @@ pub(super) fn next_status(report: &Report, act: ReportAction, office: &str) -> R
         .hint("docs/disaster.md describes the allowed steps"))
 }
 
-/// Checks that a step's time is between the report's figures and now. That time determines this office's lateness and the
-/// next office's deadline.
+/// Checks that `at`, the time of an office's action on a disaster report, is between the time of the report's figures and
+/// `now`. It determines this office's lateness and the next office's deadline.
 ///
-/// Earlier steps are not a lower bound, because they may have been done on paper and recorded with the time of data entry.
+/// Earlier actions are not a lower bound, because they may have been done on paper and recorded with the time of data entry.
 pub(super) fn validate_step_time(report: &Report, at: i64, now: i64) -> Result<(), Fault> {
     let first = report.as_of.min(report.submitted_at).min(now);
     if (first - SKEW..=now + SKEW).contains(&at) {
@@ -88,7 +90,8 @@ pub(super) fn validate_step_time(report: &Report, at: i64, now: i64) -> Result<(
     Err(fault.expected(format!("a time between {} (the time of the report's figures) and now", clock::rfc3339_of(first))))
 }
 
-/// Fails if the report has open plausibility questions. The county must then return it or approve it with a reason.
+/// Fails if the plausibility checks flag any figure of this disaster report. The county must then return it or approve it with
+/// a reason.
 pub(super) async fn ensure_no_questions(store: &Store, report: &Report) -> Result<(), Fault> {
     let event = loading::merge_target(store, &report.event_no).await.map_err(|error| error.fault())?;
     let reports = loading::load(store, &event, stem(&report.division)).await.map_err(|error| error.fault())?;

@@ -9,8 +9,8 @@ use super::{level, selection::EffectiveFigures};
 
 pub(super) type Sums = BTreeMap<String, Decimal>;
 
-/// Returns the totals by indicator, and for each indicator the number of areas that omit it while others report it. Affected
-/// townships (`A01`) are counted instead of summed.
+/// Adds up the disaster figures of the `counted` areas. Returns the totals by indicator code, and for each indicator the number
+/// of areas that omit it while others report it. Affected townships (`A01`) are counted instead of summed.
 pub(super) fn sum<'a>(
     counted: impl IntoIterator<Item = (&'a String, &'a EffectiveFigures<'a>)>,
 ) -> (Sums, BTreeMap<String, usize>) {
@@ -35,7 +35,8 @@ pub(super) fn sum<'a>(
     (sums, stated.into_iter().map(|(code, count)| (code, townships - count)).collect())
 }
 
-/// Formats a value as in the records: counts as JSON numbers, areas and losses as strings with fixed decimals.
+/// Formats the value of the disaster indicator `code` as in `disaster-report` records: counts as JSON numbers, areas and losses
+/// as strings with fixed decimals.
 pub(super) fn indicator_to_json(code: &str, value: Decimal) -> Value {
     let text = match (code.as_bytes().first(), code) {
         (Some(b'C'), "C01" | "C02" | "C03" | "C04") => format!("{value:.1}"),
@@ -45,7 +46,8 @@ pub(super) fn indicator_to_json(code: &str, value: Decimal) -> Value {
     Value::String(text)
 }
 
-/// Returns the emergency response level under the 2016 plan. Level I is the most severe.
+/// Returns the national emergency response level (`I`, the most severe, to `IV`) that these disaster totals reach under the
+/// 2016 plan, or `None` if they reach none.
 pub(super) fn emergency(sums: &Sums) -> Option<&'static str> {
     let of = |codes: &[&str]| codes.iter().filter_map(|code| sums.get(*code)).sum::<Decimal>();
     let dead = of(&["A03"]);

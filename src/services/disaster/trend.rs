@@ -27,7 +27,8 @@ pub struct Point {
     pub share: i64,
 }
 
-/// Returns the daily totals of division `of`, from the first report to the newest report up to `at`.
+/// Returns the disaster totals at the end of each day for the division code `of`, from the first report to the newest report up
+/// to `at` (Unix milliseconds). Covers at most the last `MAX_DAYS` days.
 pub fn days(reports: &[Report], of: &str, at: i64) -> Vec<DailyTotals> {
     let times = || reports.iter().map(|report| report.as_of).filter(|as_of| *as_of <= at);
     let (Some(first), Some(last)) = (times().min(), times().max()) else { return Vec::new() };
@@ -37,7 +38,8 @@ pub fn days(reports: &[Report], of: &str, at: i64) -> Vec<DailyTotals> {
     ends.map(|end| DailyTotals { end, sums: view::sums_at(reports, of, end.min(at)) }).collect()
 }
 
-/// Returns the series of one indicator, skipping days on which it was not reported.
+/// Returns the daily values of the disaster indicator `code`, each with its share of the highest value. Skips days on which it
+/// was not reported.
 pub fn curve(days: &[DailyTotals], code: &str) -> Vec<Point> {
     let stated = || days.iter().filter_map(|day| Some((day.end, *day.sums.get(code)?)));
     let highest = stated().map(|(_, value)| value).max().unwrap_or_default().max(Decimal::new(1, 2));

@@ -65,7 +65,8 @@ static TOWNSHIPS: LazyLock<Vec<String>> = LazyLock::new(|| {
     townships.map(|division| format!("{:012}", division.code)).collect()
 });
 
-/// Rolls up the reports of an event for a division at a time.
+/// Adds up the reports of a disaster into the totals and reporting status of the division code `of`, as of `at` (Unix
+/// milliseconds).
 pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
     let mut places = ReportingStatus::default();
     let below: Vec<&Report> = reports.iter().filter(|report| report.division.starts_with(stem(of))).collect();
@@ -101,14 +102,15 @@ pub fn roll_up(event_no: &str, reports: &[Report], of: &str, at: i64) -> View {
     }
 }
 
-/// Returns only the totals of a division at time `at`.
+/// Returns the disaster totals by indicator code for the division code `of` as of `at` (Unix milliseconds), without the
+/// reporting status.
 pub(super) fn sums_at(reports: &[Report], of: &str, at: i64) -> BTreeMap<String, Decimal> {
     let below: Vec<&Report> = reports.iter().filter(|report| report.division.starts_with(stem(of))).collect();
     sum(&without_proxies(newest(&below, at, &mut ReportingStatus::default()))).0
 }
 
-/// Detects when the areas below a division total fewer casualties than the division itself entered. The first township report
-/// supersedes the whole county's figures, and that drop must be visible.
+/// Returns both totals if the areas below a division report fewer dead and missing than the division itself entered (`typed`),
+/// otherwise `None`. The first township report supersedes the whole county's figures, and that drop must be visible.
 fn casualty_shortfall(
     division: String,
     typed: Decimal,
@@ -119,8 +121,8 @@ fn casualty_shortfall(
     (typed > counted).then_some(CasualtyShortfall { division, typed, counted })
 }
 
-/// Finds townships that may be counted under both codes of a county. Only the operator knows whether a township kept its
-/// digits, and dropping one automatically could lose another township's casualties.
+/// Returns pairs of township codes that may be one township reporting under its county's old and new code. Only the operator
+/// knows whether a township kept its digits, and dropping one automatically could lose another township's casualties.
 fn possible_duplicates(counted: &BTreeMap<String, EffectiveFigures<'_>>) -> Vec<[String; 2]> {
     let mut seen = BTreeMap::new();
     let mut pairs = Vec::new();
@@ -132,8 +134,8 @@ fn possible_duplicates(counted: &BTreeMap<String, EffectiveFigures<'_>>) -> Vec<
     pairs
 }
 
-/// Lists the townships that have not reported in affected counties. A county is affected once any of its townships has
-/// reported, even if that report was returned or excluded.
+/// Adds to `places` the townships in affected counties that have no report that counts, with their deadlines, and sets its area
+/// counts. A county is affected once any of its townships has reported, even if that report was returned or excluded.
 fn note_silent(
     reports: &[&Report],
     counted: &BTreeMap<String, EffectiveFigures<'_>>,
@@ -173,7 +175,8 @@ fn dedup_divisions<'a>(codes: impl Iterator<Item = &'a String>) -> Vec<&'a Strin
     places.into_values().collect()
 }
 
-/// Returns the earliest onset time among each county's townships, by six-digit county code.
+/// Returns the earliest time (Unix milliseconds) at which a township of each county reports that the disaster began, by
+/// six-digit county code.
 fn onset_by_county<'a>(reports: impl Iterator<Item = &'a Report>) -> BTreeMap<&'a str, i64> {
     let mut onsets = BTreeMap::new();
     for report in reports.filter(|report| level(&report.division) == 4) {
@@ -218,7 +221,7 @@ fn direct(counted: &BTreeMap<String, EffectiveFigures<'_>>) -> Vec<DirectReportC
         .collect()
 }
 
-/// Computes the totals of each direct subdivision of `of`.
+/// Adds up the `counted` disaster figures for each division directly below the division code `of`.
 fn subdivision_totals(counted: &BTreeMap<String, EffectiveFigures<'_>>, of: &str) -> Vec<SubdivisionTotals> {
     let length = match level(of) {
         1 => 4,

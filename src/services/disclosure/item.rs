@@ -34,7 +34,8 @@ pub struct NoticeItem {
 }
 
 impl NoticeItem {
-    /// Builds a line from the four allowed fields, validating each. Returns `None` without a valid person count and amount.
+    /// Builds one household's line of a public notice from the four fields that may be published: name, person count, income
+    /// and monthly amount. Validates each, and returns `None` without a valid person count and amount.
     pub fn of(value: &Value) -> Option<Self> {
         Some(Self {
             head_name: publishable_name(value["head_name"].as_str().unwrap_or_default()),
@@ -48,8 +49,8 @@ impl NoticeItem {
         })
     }
 
-    /// Revalidates a stored line under the current rules for this kind of notice. Lists stay up for years, and earlier
-    /// releases were less strict.
+    /// Revalidates a stored line under the current rules for this kind of public notice, and returns `None` if its monthly
+    /// amount is implausibly long. Lists stay up for years, and earlier releases were less strict.
     pub(super) fn revalidate(self, kind: &str) -> Option<Self> {
         // No household gets a million yuan a month. Seven or more digits are a phone number in the wrong column.
         let fits = |amount: &String| matches!(kind, "DONATION" | "PURCHASE") || unpadded(amount).len() <= "999999.99".len();

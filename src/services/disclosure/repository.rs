@@ -75,7 +75,7 @@ pub(super) struct StoredNotice {
     pub body: String,
 }
 
-/// Inserts or updates notices. A stored notice with a higher sequence is not changed.
+/// Inserts or updates public notices. A stored notice with a higher version number (`sequence`) is not changed.
 pub(super) async fn upsert_notices(tx: &mut Tx, notices: &[NewNotice<'_>]) -> Result<(), Error> {
     let rows: Vec<_> = notices
         .iter()
@@ -85,7 +85,7 @@ pub(super) async fn upsert_notices(tx: &mut Tx, notices: &[NewNotice<'_>]) -> Re
     Ok(())
 }
 
-/// Deletes notices by object ID.
+/// Deletes the public notices with these record ids.
 pub(super) async fn delete_notices(tx: &mut Tx, objects: &[&str]) -> Result<(), Error> {
     let rows: Vec<_> = objects.iter().map(|object| [object]).collect();
     let sql = "DELETE FROM public_notice WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
@@ -97,12 +97,14 @@ pub(super) async fn delete_notices(tx: &mut Tx, objects: &[&str]) -> Result<(), 
 pub(super) struct NoticeQuery([Arg; 3]);
 
 impl NoticeQuery {
-    /// Creates a query for the division codes from `first` to `last`, inclusive.
+    /// Creates a query for the public notices on display on `day` (an ISO date) in the division codes from `first` to `last`,
+    /// inclusive.
     pub fn new(first: &str, last: &str, day: &str) -> Self {
         Self([first.into(), last.into(), day.into()])
     }
 
-    /// Pages through the notices in the order of division and ID, starting after these two values.
+    /// Returns a pager over the matching public notices, ordered by division and ID, that starts after `(after_division,
+    /// after_id)` and reads until `limit` notices have been shown.
     pub fn pages<'a>(&'a self, store: &'a Store, after_division: &str, after_id: &str, limit: i64) -> NoticePages<'a> {
         NoticePages(Pages::new(store, CURRENT_NOTICES, &self.0, vec![(2, after_division.into()), (0, after_id.into())], limit))
     }
@@ -126,13 +128,13 @@ impl NoticePages<'_> {
         Ok(self.0.read().await?.map(|rows| rows.iter().map(notice).collect()))
     }
 
-    /// Counts shown notices towards the limit.
+    /// Counts `shown` notices of the last page, those that remained after filtering, towards the pager's limit.
     pub fn record_shown(&mut self, shown: usize) -> Result<(), Error> {
         self.0.record_result(Ok(shown))
     }
 }
 
-/// The facts about a case's applicant under one household key.
+/// The data about an assistance case's applicant under one household key (a hash of village and name).
 pub(super) struct Applicant {
     /// The case's object ID, or `<case>/<key>` for a former household key.
     pub id: String,
@@ -146,7 +148,8 @@ pub(super) struct Applicant {
     pub case: String,
 }
 
-/// Stores applicants. `household_keys` pairs each case with every household key that it has in the batch.
+/// Stores the applicant data of assistance cases that decides which names public notices hide. `household_keys` pairs each case
+/// id with every household key (hash of village and name) that it has in the batch, so that former keys are kept.
 pub(super) async fn save_applicants(
     tx: &mut Tx,
     applicants: &[Applicant],
@@ -161,7 +164,8 @@ pub(super) async fn save_applicants(
     tx.put(UPSERT_CASES, [Arg::from(rows)]).await
 }
 
-/// Records that these cases were deleted.
+/// Marks these deleted assistance cases as no longer receiving dibao (the minimum living allowance), so that they no longer
+/// keep a household on a public list.
 pub(super) async fn mark_cases_deleted(tx: &mut Tx, cases: &BTreeSet<String>) -> Result<(), Error> {
     tx.put(DELETED, [Arg::rows(cases)]).await
 }
@@ -175,7 +179,7 @@ pub(super) struct HouseholdCase {
     pub current_key: String,
 }
 
-/// Loads the cases that have or had these household keys.
+/// Loads the assistance cases that have or had these household keys (hashes of village and applicant name).
 pub(super) async fn cases_of_households(store: &Store, keys: &BTreeSet<String>) -> Result<Vec<HouseholdCase>, Error> {
     let case = |row: &Row| HouseholdCase {
         household_key: row.text(0),
@@ -186,7 +190,8 @@ pub(super) async fn cases_of_households(store: &Store, keys: &BTreeSet<String>) 
     Ok(store.read(CASES_BY_HOUSEHOLD, &[Arg::rows(keys)]).await?.iter().map(case).collect())
 }
 
-/// Returns the household keys among `keys` that have an active dibao case.
+/// Returns those of the household keys (hashes of village and applicant name) that have an active case of dibao, the minimum
+/// living allowance.
 pub(super) async fn households_in_dibao(store: &Store, keys: BTreeSet<&str>) -> Result<BTreeSet<String>, Error> {
     Ok(store.read(IN_DIBAO, &[Arg::rows(keys)]).await?.iter().map(|row| row.text(0)).collect())
 }

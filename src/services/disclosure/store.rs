@@ -14,8 +14,8 @@ use db::{Error, Store, Tx};
 use model::{china::division, clock, event::Event};
 use settings::keys::Keys;
 
-/// Stores the notices among routed events by object ID, and the case facts used to suppress names. Runs in the router's
-/// transaction.
+/// Stores or deletes the public notices among routed events, and stores the applicant data from assistance cases that decides
+/// which names to hide. Runs in the router's transaction.
 ///
 /// # Errors
 /// The database failed.
@@ -61,8 +61,8 @@ fn new_notice<'a>(keys: &Keys, object_id: &'a str, event: &'a Event) -> NewNotic
     }
 }
 
-/// Returns one page of the notices published on `day` in a division and its subdivisions, ordered by division and ID,
-/// starting after the cursor `after`. Notices that cannot be decrypted are skipped.
+/// Returns up to `limit` public notices on display on `day` under the division code `prefix`, with protected names hidden. They
+/// are ordered by division and ID, starting after that pair in `after`. Notices that cannot be decrypted are skipped.
 ///
 /// # Errors
 /// The database failed, or notices exist but none can be decrypted.

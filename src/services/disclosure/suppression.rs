@@ -22,7 +22,8 @@ use model::{
 };
 use settings::keys::Keys;
 
-/// Stores the applicant facts needed for suppression from the latest record of each case.
+/// Stores, from the latest version of each assistance case, the data that decides which names public notices hide: a hash of
+/// village and name, the status of the minimum living allowance (dibao), and the year in which a child applicant turns 18.
 pub(super) async fn store_applicants(tx: &mut Tx, keys: &Keys, cases: &[&Event]) -> Result<(), Error> {
     if cases.is_empty() {
         return Ok(());
@@ -119,8 +120,8 @@ async fn load_case_facts(store: &Store, heads: &BTreeSet<String>) -> Result<BTre
     Ok(facts)
 }
 
-/// Filters notices for display on `day` (`yyyy-mm-dd`): hides children's names and removes households that have left dibao. A
-/// list that loses all its lines is dropped.
+/// Filters public notices for display on `day` (`yyyy-mm-dd`): hides children's names, and removes from recipient lists the
+/// households that have left dibao (the minimum living allowance). A list that loses all its lines is dropped.
 pub(super) async fn apply_suppression(
     store: &Store,
     keys: &Keys,

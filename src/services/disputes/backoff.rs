@@ -19,7 +19,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 pub(super) struct ReceiptBackoff(BTreeMap<String, (Instant, Instant)>);
 
 impl ReceiptBackoff {
-    /// Returns the disputes in `all` that are due for a check, and forgets disputes that are no longer in `all`.
+    /// Returns the disputes in `all` whose delivery receipts should be polled at `now`, and schedules their next poll with
+    /// backoff. Forgets disputes that are no longer in `all`.
     pub(super) fn due(&mut self, mut all: Vec<Dispute>, now: Instant) -> Vec<Dispute> {
         let mut previous = std::mem::take(&mut self.0);
         all.retain(|dispute| {

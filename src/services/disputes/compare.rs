@@ -82,7 +82,8 @@ impl Field<'_> {
         ancestors.filter_map(Value::as_array).map(Vec::len).collect()
     }
 
-    /// Counts the elements of the enclosing arrays whose value in this field has the given hash.
+    /// Counts how many values of the disputed field in `copy`, across all elements of the enclosing arrays, have the keyed hash
+    /// `hash`.
     fn count_matches(&self, disputes: &DisputeStore, copy: &Event, hash: &str) -> usize {
         let mut values = vec![&copy.data.record];
         for name in self.pointer.split('/').skip(1) {
@@ -96,14 +97,16 @@ impl Field<'_> {
         values.into_iter().filter(|value| disputes.hash(self.dispute, value) == hash).count()
     }
 
-    /// Returns whether a copy can be used for comparison. Since the copy was made, its agreement may have changed the field's
-    /// form, or gained a field that this copy lacks and other copies have.
+    /// Returns whether a copy that was sent to a partner can be compared in the disputed field, which the agreement now
+    /// discloses as `form`. Since the copy was made, the agreement may have changed that form, or gained a field that this copy
+    /// lacks and other `copies` have.
     fn is_usable_copy(&self, form: Form, copy: &Event, copies: &BTreeMap<String, Event>) -> bool {
         let is_added = self.value(copy).is_null() && copies.values().any(|other| !self.value(other).is_null());
         may_be_made_in(form, &dotted(self.pointer), self.value(copy)) && !is_added
     }
 
-    /// Returns whether a different array element may now be at the disputed index.
+    /// Returns whether the disputed array index may now refer to a different element in `copy`: an enclosing array changed its
+    /// length, or the disputed value (with the hash `known`) still occurs as often as before.
     fn may_have_moved(&self, disputes: &DisputeStore, disputed: &DisputedValue, copy: &Event, known: Option<&String>) -> bool {
         let is_still_there =
             disputed.times.zip(known).is_some_and(|(times, known)| self.count_matches(disputes, copy, known) >= times);
@@ -111,7 +114,8 @@ impl Field<'_> {
     }
 }
 
-/// Returns the form in which a receiver gets a field, or `None` if its agreement does not list the field.
+/// Returns the form, such as plain, masked or hashed, in which the partner `to` gets the field at the JSON `pointer`. Returns
+/// `None` if its agreement does not list the field.
 pub(super) fn form(agreements: &Agreements, to: &Recipient, pointer: &str) -> Option<Form> {
     let partner = agreements.partner(&to.subscription)?;
     partner.agreements.iter().find(|agreement| agreement.id == to.agreement)?.fields.get(&dotted(pointer)).copied()
@@ -136,8 +140,8 @@ pub(super) fn applicable_agreements<'a>(
     recorded.filter(|one| one.dataset == dataset && one.purpose == purpose).collect()
 }
 
-/// Returns whether a receiver got the field, judging by its copy or else by its agreement. If neither exists, assumes that it
-/// did.
+/// Returns whether the partner `to` was sent the field at the JSON `pointer`, judging by the retained `copy` or else by its
+/// agreement. If neither exists, assumes that it was.
 pub(super) fn receiver_has_field(agreements: &Agreements, to: &Recipient, pointer: &str, copy: Option<&Event>) -> bool {
     if let Some(copy) = copy {
         return copy.data.record.pointer(pointer).is_some();
@@ -146,7 +150,8 @@ pub(super) fn receiver_has_field(agreements: &Agreements, to: &Recipient, pointe
     !known || form(agreements, to, pointer).is_some()
 }
 
-/// Hashes the disputed field in each copy of `version` that was sent to a receiver.
+/// Computes keyed hashes of the disputed field as each partner received it in `version`, using the retained copies, so that
+/// later versions can be compared with it.
 pub(super) async fn hash_disputed_value(
     disputes: &DisputeStore,
     agreements: &Agreements,
@@ -174,7 +179,8 @@ pub(super) async fn hash_disputed_value(
     Ok(disputed)
 }
 
-/// Compares the field in `version` with the disputed value.
+/// Returns whether the disputed field has changed in another `version` of the record, by comparing the copies sent to partners
+/// with the hashes in `disputed`. A deletion counts as a change.
 pub(super) async fn compare_version(
     disputes: &DisputeStore,
     agreements: &Agreements,
@@ -224,14 +230,16 @@ pub(super) async fn compare_version(
     })
 }
 
-/// Returns whether a copy sent to this receiver could be compared with the disputed value.
+/// Returns whether a copy sent to the partner `to`, with the field disclosed as `form`, could be compared with the stored
+/// hashes of the disputed value.
 fn comparable(disputed: &DisputedValue, form: Form, to: &Recipient) -> bool {
     form == Form::Plain && disputed.plain.is_some()
         || matches!(form, Form::Plain | Form::Screened | Form::Masked | Form::Hashed)
             && disputed.by.get(&to.subscription).is_some_and(|(known, _)| known == form.as_str())
 }
 
-/// Returns whether a copy shows a different value, or `None` if the copy is inconclusive.
+/// Returns whether a copy sent to the partner `to` differs from the disputed value, or `None` if it is inconclusive. `hash` is
+/// the keyed hash of the copy's field, disclosed as `form`. A `deleted` copy always differs.
 fn copy_differs(disputed: &DisputedValue, form: Form, to: &Recipient, deleted: bool, hash: &str) -> Option<bool> {
     if deleted {
         return Some(true);

@@ -83,7 +83,8 @@ pub enum DisputeTarget {
 }
 
 impl DisputeTarget {
-    /// Converts a delivered event ID in the target to the stored event ID. Also returns the delivered ID if it was replaced.
+    /// Returns a copy of the target in which an event ID as delivered to a partner is converted to the ID that the hub stores.
+    /// Also returns the original ID, or `None` if nothing was converted.
     fn with_stored_id(&self) -> (Self, Option<String>) {
         let (mut stored, mut delivered) = (self.clone(), None);
         if let Self::Record { event: Some(event), .. } = &mut stored

@@ -21,7 +21,8 @@ impl Dispute {
         About { id: &self.event_id, system: &self.system, dataset: &self.dataset }
     }
 
-    /// Like [`Self::about`], for an entry that is filed under another ID.
+    /// Returns the dispute's source system and dataset for a ledger entry that is filed under `id` instead of the disputed
+    /// event's ID.
     pub(super) fn filed_under<'a>(&'a self, id: &'a str) -> About<'a> {
         About { id, ..self.about() }
     }
@@ -31,7 +32,7 @@ impl Dispute {
         self.said.delivered_id.as_deref().unwrap_or(&self.event_id)
     }
 
-    /// Returns whether the dispute is unanswered and past the owner's deadline.
+    /// Returns whether the office that owns the disputed record has not answered by the deadline.
     pub fn is_overdue(&self) -> bool {
         matches!(self.state.as_str(), "opened" | "sent") && self.due_on < clock::iso_date(clock::today())
     }
@@ -42,8 +43,8 @@ impl Dispute {
     }
 }
 
-/// Returns [`Dispute::workdays_left`] for each dispute. Walks the calendar only once, because a deadline may be years in the
-/// past.
+/// Returns for each dispute the working days left to answer it, excluding today, or a negative number after the deadline. Walks
+/// the calendar only once, because a deadline may be years in the past.
 pub fn workdays_left(disputes: &[Dispute]) -> Vec<i64> {
     let today = clock::today();
     let dues: Vec<Date> = disputes.iter().map(|one| clock::parse_day(&one.due_on).unwrap_or(today)).collect();

@@ -36,7 +36,8 @@ pub(super) enum NewerVersionCheck {
     Pending,
 }
 
-/// Checks whether the disputed record has a newer version, and whether the disputed field changed in it.
+/// Checks whether the disputed record has a newer version that was routed to partners, and whether the disputed field changed
+/// in it.
 pub(super) async fn check_for_correction(
     disputes: &DisputeStore,
     agreements: &Agreements,
@@ -64,8 +65,8 @@ pub(super) async fn check_for_correction(
     })
 }
 
-/// Marks the dispute as answered by the newest version, and starts tracking each receiver of the wrong value. Returns false
-/// if it was already answered.
+/// Marks the dispute as corrected by the record's `newer` version, starts tracking the correction for each partner that
+/// received the wrong value, and writes the ledger entries. Returns `false` if the dispute was already answered.
 pub(super) async fn mark_corrected(
     disputes: &DisputeStore,
     agreements: &Agreements,
@@ -96,8 +97,9 @@ pub(super) async fn mark_corrected(
     Ok(true)
 }
 
-/// Returns the partners that were sent the wrong value, each with the last version that contained it. A version counts as
-/// wrong unless a copy shows a different value. Partners whose agreement does not list the field are excluded.
+/// Returns, by slug, the partners that were sent the disputed value in one of the record's `earlier` versions, each with the
+/// last version that contained it. A version counts as wrong unless a copy shows a different value. Partners whose agreement
+/// does not list the field are excluded.
 async fn receivers_of_wrong_value<'a>(
     disputes: &DisputeStore,
     agreements: &Agreements,

@@ -41,7 +41,8 @@ struct DisputedObject {
 }
 
 impl DisputedObject {
-    /// Resolves the hub's object ID for a record. Without an event, tries both forms that the ID can have.
+    /// Identifies the disputed record and computes its id from the source, schema and subject. `event` is the event id and
+    /// version number, if known. Without it, looks up which of the two record id formats is stored.
     async fn find(
         disputes: &DisputeStore,
         source: &str,
@@ -71,7 +72,8 @@ impl DisputedObject {
     }
 }
 
-/// Opens a dispute. The owner has `workdays` working days to answer.
+/// Opens a dispute about one field of a delivered record, or returns the id of the same existing dispute. The office of the
+/// record's source system has `workdays` working days to answer.
 ///
 /// # Errors
 /// The claim is empty, the record or the field was not received, or the database failed.
@@ -106,15 +108,16 @@ pub async fn open(
     }
 }
 
-/// Returns the encrypted partition key of an event, if it is still the latest version. The key of a later version would
-/// reveal where the record belongs now.
+/// Returns the encrypted partition key of the record `object` if `event` is still its latest version, otherwise `None`. The key
+/// of a later version would reveal where the record belongs now.
 async fn partition(disputes: &DisputeStore, object: &str, event: &str) -> Result<Option<String>, Error> {
     let objects = [object.to_owned()];
     let last = latest::readable(&disputes.store, &disputes.keys, &objects).await?.pop();
     Ok(last.filter(|last| last.id.as_str() == event).map(|last| disputes.keys.seal(last.partitionkey.as_str().as_bytes())))
 }
 
-/// Finds the disputed version and checks that it was received.
+/// Finds the record and the version of it that `target` names, and checks that the disputed field was delivered: to the
+/// disputing partner, or to any partner if an officer disputes it.
 async fn resolve_version(
     disputes: &DisputeStore,
     agreements: &Agreements,

@@ -25,7 +25,8 @@ const PAUSE: Duration = Duration::from_millis(50);
 /// receipt.
 const MAILBOX_RECEIPT_WINDOW_MS: i64 = 3_600_000;
 
-/// Runs the lookup `lookup` once the disputed delivery has been recorded. Retries once if the lookup reports `NOT_RECEIVED`.
+/// Waits until the hub has recorded the disputed delivery to `partner`, then returns the result of `lookup`. Retries once if
+/// `lookup` reports `NOT_RECEIVED`.
 pub(super) async fn after_receipt_recorded<T, F: Future<Output = Result<T, Fault>>>(
     disputes: &DisputeStore,
     partner: &str,
@@ -41,7 +42,8 @@ pub(super) async fn after_receipt_recorded<T, F: Future<Output = Result<T, Fault
     lookup().await
 }
 
-/// Waits until the disputed delivery has been recorded, for at most `RECEIPT_TIMEOUT`. Returns immediately if nothing is pending.
+/// Waits until the hub has stored the receipt of the disputed delivery to `partner`. Returns immediately if no receipt is
+/// pending, and fails with `RECEIPT_PENDING` after `RECEIPT_TIMEOUT`.
 async fn wait(disputes: &DisputeStore, partner: &str, target: &DisputeTarget) -> Result<(), Fault> {
     let Some(reference) = resolve_delivery(disputes, partner, target).await.map_err(failed)? else { return Ok(()) };
     if !is_receipt_pending(disputes, partner, &reference).await.map_err(failed)?
@@ -92,14 +94,15 @@ async fn is_receipt_pending(disputes: &DisputeStore, partner: &str, reference: &
         || is_open(disputes, partner, reference).await?)
 }
 
-/// Returns whether the delivery is a verification query, which also goes to a mailbox but never gets a receipt. The search
-/// uses the indexed send time, which is recorded just before the query enters the mailbox.
+/// Returns whether the delivery is an asset verification query to a bank or agency, which also goes to a mailbox but never gets
+/// a receipt. The search uses the indexed send time, which is recorded just before the query enters the mailbox.
 async fn is_query(disputes: &DisputeStore, reference: &DeliveryRef) -> Result<bool, Error> {
     let since = clock::millis() - 2 * MAILBOX_RECEIPT_WINDOW_MS;
     verification::repository::queries::was_sent_since(&disputes.store, &reference.delivery, since).await
 }
 
-/// Returns whether the delivery is still queued for the partner's lane or in flight.
+/// Returns whether the delivery is still queued for the partner or in flight. Returns `false` if `reference` has no occurrence
+/// prefix to search by.
 async fn is_open(disputes: &DisputeStore, partner: &str, reference: &DeliveryRef) -> Result<bool, Error> {
     let Some(prefix) = reference.prefix.as_deref() else { return Ok(false) };
     let subscription = SubscriptionId::from(partner);

@@ -116,7 +116,7 @@ pub async fn receivers(store: &Store, id: &str) -> Result<Vec<Receiver>, Error> 
     Ok(store.read(RECEIVERS, &[id.into()]).await?.iter().map(receiver).collect())
 }
 
-/// Like [`receivers`], inside a transaction.
+/// Lists the partners that received the disputed value, like [`receivers`] but inside a transaction.
 pub(super) async fn receivers_in(tx: &mut Tx, id: &str) -> Result<Vec<Receiver>, Error> {
     Ok(tx.read(RECEIVERS, &[id.into()]).await?.iter().map(receiver).collect())
 }
@@ -177,7 +177,7 @@ fn list_sql(filter: &Filter) -> String {
     )
 }
 
-/// Counts the unanswered disputes in a division whose deadline is on or before the date `by`.
+/// Counts the unanswered disputes under a division code prefix whose deadline is on or before the ISO date `by`.
 ///
 /// # Errors
 /// The database failed.
@@ -186,7 +186,8 @@ pub async fn count_due(store: &Store, division: &str, by: &str) -> Result<i64, E
     Ok(store.read(sql, &[division.into(), by.into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns one page of the disputes that a partner opened in a time range, oldest first, starting after the cursor `after`.
+/// Returns up to `limit` disputes that a partner opened in the range `opened` (Unix milliseconds), oldest first. `after` is the
+/// opening time and id of the previous page's last dispute.
 ///
 /// # Errors
 /// The database failed.
@@ -208,7 +209,7 @@ pub async fn of_partner(
 /// The next step that an open dispute is ready for.
 #[derive(Clone, Copy)]
 pub(super) enum Stage {
-    /// The dispute is not in its owner's queue yet.
+    /// The dispute is not yet in the queue of the office that owns the disputed record.
     Opened,
     /// The dispute is unanswered, and its record has a new version since the last check.
     HasNewVersion,
@@ -221,7 +222,7 @@ pub(super) enum Stage {
 const AWAITS_RECEIPT: &str =
     "EXISTS (SELECT 1 FROM dispute_receiver r WHERE r.dispute_id = dispute.id AND r.state IN ('due', 'sent'))";
 
-/// Loads all disputes at a stage, page by page.
+/// Loads all open disputes that are ready for the processing step `stage`, ordered by ID.
 pub(super) async fn at_stage(store: &Store, stage: Stage) -> Result<Vec<Dispute>, Error> {
     let condition = match stage {
         Stage::Opened => "state = 'opened'".to_owned(),
@@ -284,7 +285,8 @@ pub(super) async fn insert(tx: &mut Tx, new: NewDispute<'_>) -> Result<bool, Err
     Ok(tx.execute(sql, &args).await? != 0)
 }
 
-/// Moves a new dispute into its owner's queue. Returns false if it is no longer new.
+/// Moves a new dispute into the queue of the office that owns the disputed record (state `sent`). Returns `false` if it is no
+/// longer new.
 pub(super) async fn mark_queued(tx: &mut Tx, id: &str) -> Result<bool, Error> {
     let sql = "UPDATE dispute SET state = 'sent' WHERE id = $1 AND COALESCE(state = 'opened', FALSE)";
     Ok(tx.execute(sql, &[id.into()]).await? != 0)
@@ -299,7 +301,8 @@ pub(super) async fn mark_rejected(tx: &mut Tx, dispute: &Dispute, encrypted_reas
     Ok(tx.execute(sql, &args).await? != 0)
 }
 
-/// Records that the owner has promised a correction. Returns false if the dispute is already upheld or answered.
+/// Stores that the office which owns the disputed record has accepted the dispute and promised a correction. Returns `false` if
+/// the dispute is already upheld or answered.
 pub(super) async fn mark_upheld(tx: &mut Tx, id: &str) -> Result<bool, Error> {
     let sql = "UPDATE dispute SET promised_at = $2 WHERE id = $1 AND promised_at = 0 AND state IN ('opened', 'sent')";
     Ok(tx.execute(sql, &[id.into(), clock::millis().into()]).await? > 0)
@@ -330,14 +333,16 @@ impl Comparison {
     }
 }
 
-/// Stores the comparison result for a newer version, so that it is compared only once.
+/// Stores on the unanswered dispute `id` that the record's newer version `event_id` did not correct it, with the comparison
+/// result, so that this version is compared only once.
 pub(super) async fn record_comparison(store: &Store, id: &str, event_id: &str, result: Comparison) -> Result<(), Error> {
     let sql = "UPDATE dispute SET checked_event = $2, checked = CASE WHEN $3 = '' THEN checked ELSE $3 END \
                WHERE id = $1 AND COALESCE(state = 'sent', FALSE)";
     store.write(sql, &[id.into(), event_id.into(), result.as_str().into()]).await.map(drop)
 }
 
-/// Returns whether an earlier check found that this version, or a later repeat of it, still has the disputed value.
+/// Returns whether an earlier check found that the record version with this `event_id` and version number, or a later duplicate
+/// of it, still has the disputed value.
 pub(super) async fn was_unchanged(store: &Store, dispute: &Dispute, event_id: &str, sequence: i64) -> Result<bool, Error> {
     let sql = "SELECT id FROM dispute WHERE id = $1 AND checked = 'unchanged' AND (checked_event = $3 OR checked_event IN ( \
                SELECT event_id FROM fence WHERE object_id = $2 AND sequence > $4 \
@@ -355,7 +360,8 @@ pub(super) struct Correction<'a> {
     pub by: &'a str,
 }
 
-/// Answers a dispute with a correction and starts tracking its receivers. Returns false if it was already answered.
+/// Marks a dispute as corrected by the record version `fix`, and stores the partners (`receivers`) that must get the
+/// correction. Returns `false` if it was already answered.
 pub(super) async fn mark_corrected(tx: &mut Tx, id: &str, fix: Correction<'_>, receivers: &[Receiver]) -> Result<bool, Error> {
     let sql = "UPDATE dispute SET state = 'answered', outcome = 'corrected', fix_event = $2, fix_said = $3, fix_sequence = $4, answered_at = $5, \
                answered_by = $6 WHERE id = $1 AND state IN ('opened', 'sent')";
@@ -376,14 +382,16 @@ pub(super) async fn mark_corrected(tx: &mut Tx, id: &str, fix: Correction<'_>, r
     Ok(true)
 }
 
-/// Closes an answered dispute. Returns false if a receipt is outstanding or it is already closed.
+/// Closes an answered dispute. Returns `false` if a partner has not yet confirmed the correction, or the dispute is already
+/// closed.
 pub(super) async fn close(tx: &mut Tx, id: &str) -> Result<bool, Error> {
     let sql = "UPDATE dispute SET state = 'closed', closed_at = $2 WHERE id = $1 AND COALESCE(state = 'answered', FALSE) AND NOT EXISTS \
                (SELECT 1 FROM dispute_receiver r WHERE r.dispute_id = $1 AND r.state IN ('due', 'sent'))";
     Ok(tx.execute(sql, &[id.into(), clock::millis().into()]).await? != 0)
 }
 
-/// Stops waiting for a receiver. Returns false if the dispute is not waiting for it.
+/// Makes a dispute stop waiting for the partner `subscription` to confirm the correction, and stores the reason. Returns
+/// `false` if the dispute is not waiting for that partner.
 pub(super) async fn waive(tx: &mut Tx, id: &str, subscription: &str, encrypted_reason: String) -> Result<bool, Error> {
     let sql = "UPDATE dispute_receiver SET state = 'waived', at = $3, reason = $4 \
                WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'sent')";
@@ -396,20 +404,22 @@ pub(super) struct Waiver {
     pub encrypted_reason: String,
 }
 
-/// Returns the waivers of a dispute.
+/// Returns the partners whose confirmation of the correction this dispute no longer waits for, each with the encrypted reason.
 pub(super) async fn waivers(store: &Store, id: &str) -> Result<Vec<Waiver>, Error> {
     let sql = "SELECT subscription, reason FROM dispute_receiver WHERE dispute_id = $1 AND reason <> ''";
     let waiver = |row: &Row| Waiver { subscription: row.text(0), encrypted_reason: row.text(1) };
     Ok(store.read(sql, &[id.into()]).await?.iter().map(waiver).collect())
 }
 
-/// Records that a withdrawal may be on the bus from now on. Returns false if it has been waived or handled by another router.
+/// Stores the `delivery` id of the message that tells the partner `to` to delete the wrong record, before it is published.
+/// Returns `false` if that partner has been waived or another router has sent the message.
 pub(super) async fn record_withdrawal_attempt(store: &Store, id: &str, to: &Receiver, delivery: &str) -> Result<bool, Error> {
     let sql = "UPDATE dispute_receiver SET delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
     Ok(store.write(sql, &[id.into(), to.subscription.as_str().into(), delivery.into()]).await? > 0)
 }
 
-/// Marks a withdrawal as sent. Returns false if another process already has.
+/// Stores that the message telling the partner `to` to delete the wrong record was published as `delivery`. Returns `false` if
+/// another process has already stored that.
 pub(super) async fn mark_withdrawal_sent(tx: &mut Tx, id: &str, to: &Receiver, delivery: &str) -> Result<bool, Error> {
     // The withdrawal is already on the bus, even if its receiver has been waived since.
     let sql = "UPDATE dispute_receiver SET state = CASE state WHEN 'due' THEN 'sent' ELSE state END, delivery_id = $3 \
@@ -417,7 +427,8 @@ pub(super) async fn mark_withdrawal_sent(tx: &mut Tx, id: &str, to: &Receiver, d
     Ok(tx.execute(sql, &[id.into(), to.subscription.as_str().into(), delivery.into()]).await? != 0)
 }
 
-/// Switches a receiver from a withdrawal to awaiting the receipt of a newer version that it was sent.
+/// Makes a dispute wait for the receipt of `delivery`, a newer version of the record that was sent to the partner `to`, instead
+/// of for a deletion of the wrong record.
 pub(super) async fn await_newer_delivery(store: &Store, id: &str, to: &Receiver, delivery: &str) -> Result<(), Error> {
     let sql = "UPDATE dispute_receiver SET kind = 'version', state = 'sent', delivery_id = $3 \
                WHERE dispute_id = $1 AND subscription = $2 AND state = $4 AND state IN ('due', 'sent') AND delivery_id = $5";
@@ -432,7 +443,8 @@ pub(super) struct ReceivedCorrection<'a> {
     pub at: i64,
 }
 
-/// Stores the receipts of a dispute's receivers.
+/// Stores the delivery receipts which prove that partners received a dispute's correction or deletion, and marks those partners
+/// as `received`.
 pub(super) async fn mark_received(store: &Store, id: &str, receipts: &[ReceivedCorrection<'_>]) -> Result<(), Error> {
     let sql = "UPDATE dispute_receiver SET state = 'received', delivery_id = value ->> 'd', receipt = value ->> 'r', at = CAST(value ->> 'at' AS BIGINT) \
                FROM {rows} WHERE dispute_id = $2 AND subscription = value ->> 's' AND state = 'sent'";
@@ -443,8 +455,8 @@ pub(super) async fn mark_received(store: &Store, id: &str, receipts: &[ReceivedC
     store.write(sql, &[Arg::from(&rows), id.into()]).await.map(drop)
 }
 
-/// Returns whether `matches` accepts any occurrence with this prefix that has open deliveries and no dead letter for the
-/// partner.
+/// Returns whether `matches` accepts any occurrence id (the id of one publication of an event) that starts with `prefix`, has
+/// unfinished deliveries, and has no dead letter for the partner.
 pub(super) async fn any_open_occurrence(
     store: &Store,
     partner: &str,
@@ -480,7 +492,8 @@ pub async fn disputes_without_division(store: &Store, after: &str, limit: i64) -
     Ok(rows.iter().map(|row| UnassignedDispute { id: row.text(0), event_id: row.text(1) }).collect())
 }
 
-/// Sets the division of each dispute whose event is in `divisions`, which is keyed by event ID.
+/// Sets the administrative division of each dispute in `items` to that of its disputed event. `divisions` maps event IDs to
+/// division codes. Disputes whose event is missing from it are unchanged.
 ///
 /// # Errors
 /// The database failed.
@@ -494,7 +507,7 @@ pub async fn assign_dispute_divisions(
     store.write(sql, &[Arg::rows(rows)]).await.map(drop)
 }
 
-/// Counts the open disputes by division.
+/// Counts the unanswered disputes by administrative division.
 ///
 /// # Errors
 /// The database failed.

@@ -25,7 +25,7 @@ pub enum Answer {
     Rejected,
 }
 
-/// The state of a dispute after the owner's decision.
+/// The state of a dispute after the decision of the office that owns the disputed record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum AnswerOutcome {
@@ -52,7 +52,8 @@ pub async fn answer(
     answer_loaded(disputes, agreements, &list::find(&disputes.store, id).await?, answer, by, reason).await
 }
 
-/// Like [`answer`], for a dispute that the caller has already loaded. It never overrides an answer given since then.
+/// Upholds or rejects a dispute that the caller has already loaded, like [`answer`]. It never overrides an answer given since
+/// then.
 ///
 /// # Errors
 /// As [`answer`].
@@ -140,7 +141,8 @@ async fn uphold(
     }
 }
 
-/// Stops waiting for an unreachable receiver, so that the dispute can close without its receipt.
+/// Makes the dispute `id` stop waiting for the unreachable partner `receiver` to confirm the correction, so that it can close.
+/// Logs the decision in the ledger.
 ///
 /// # Errors
 /// The dispute or receiver is unknown, the receiver already has the correct value, the reason is missing, or the database

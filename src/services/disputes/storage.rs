@@ -31,8 +31,9 @@ impl DisputeStore {
         chain::append_shared(&self.keys.ledger, tx, CHAIN, rows).await
     }
 
-    /// Audits an officer's decision in the same transaction as the decision. Callers pass an empty `reason` when the reason is
-    /// stored encrypted with the dispute, because it may contain personal data and the ledger is permanent.
+    /// Appends an officer's decision on a dispute to the audit ledger, in the decision's transaction. Does nothing if no
+    /// officer is acting. Callers pass an empty `reason` when the reason is stored encrypted with the dispute, because it may
+    /// contain personal data and the ledger is permanent.
     pub(super) async fn audit(&self, tx: &mut Tx, about: About<'_>, decision: &str, reason: &str) -> Result<(), Error> {
         let Some(by) = &self.officer else { return Ok(()) };
         let body = json!({ "decision": decision, "by": by, "reason": redact_numbers(reason) });
@@ -65,7 +66,8 @@ pub(super) struct About<'a> {
     pub dataset: &'a str,
 }
 
-/// Builds a ledger entry for a dispute, filed under the event that it concerns.
+/// Builds a ledger entry for a dispute, dated today and filed under the event or dispute ID, source system and dataset in
+/// `about`.
 pub(super) fn entry(kind: Kind, about: About<'_>, body: Value) -> Entry {
     Entry {
         kind,

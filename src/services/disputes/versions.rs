@@ -59,15 +59,17 @@ impl Version {
     }
 }
 
-/// Loads the versions that were sent to at least one partner, oldest first. `also` adds an event that the caller knows about,
-/// because only the latest version is indexed for records routed before version history was kept.
+/// Loads the versions of the record `object` that were sent to at least one partner, oldest first. `also` adds an event id and
+/// version number that the caller knows, because only the latest version is indexed for records routed before version history
+/// was kept.
 pub(super) async fn load_delivered(store: &Store, object: &str, also: Option<(&str, i64)>) -> Result<Vec<Version>, Error> {
     let mut versions = with_withdrawals(store, object, also).await?;
     versions.retain(|version| !version.to.is_empty());
     Ok(versions)
 }
 
-/// Like [`load_delivered`], but also includes versions that were sent to nobody and only triggered withdrawals.
+/// Loads the versions of the record `object` like [`load_delivered`], but also includes versions that were sent to nobody and
+/// only made partners delete their copies.
 pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(&str, i64)>) -> Result<Vec<Version>, Error> {
     let mut found: BTreeMap<String, Version> = BTreeMap::new();
     let mut add = |event: String, sequence: i64, content_key: &str, newest: bool| {
@@ -101,11 +103,10 @@ pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(
     Ok(versions)
 }
 
-/// Returns the schema that identifies a record, given the schema version that the caller named.
+/// Returns the schema version from which a record's id is derived, given the `dataschema` that the caller named.
 ///
-/// A later schema version has its own object IDs unless its events [widen](Event::widens) the first version. The later
-/// version is returned if the database knows the record (and the event, if given) under it. Otherwise the first version is
-/// returned.
+/// A later schema version has its own record IDs unless its events [widen](Event::widens) the first version. The later version
+/// is returned if the database knows the record (and the event, if given) under it. Otherwise the first version is returned.
 pub(super) async fn resolve_schema(
     store: &Store,
     source: &str,
@@ -125,7 +126,8 @@ pub(super) async fn resolve_schema(
     Ok(first)
 }
 
-/// Applies a `Received` ledger entry to a version. A replayed dead letter has a second entry, and the later entry wins.
+/// Copies the receiving partners, withdrawals and persons from the `body` of a `Received` ledger entry into a record version.
+/// `at` is the entry's time and row number. A replayed dead letter has a second entry, and the later entry wins.
 fn apply_received_entry(version: &mut Version, at: (i64, i64), body: &Value) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     for (to, delivery) in body["withdrawn"].as_object().into_iter().flatten() {
@@ -156,13 +158,13 @@ pub(super) async fn copies(disputes: &DisputeStore, deliveries: &[String]) -> Re
     Ok(copies.into_iter().filter_map(|(id, body)| Some((id, serde_json::from_slice(&body).ok()?))).collect())
 }
 
-/// Returns the receipt time and receipt of each of these deliveries that has one.
+/// Returns, by delivery ID, the receipt time (Unix milliseconds) and receipt of each of these deliveries that has one.
 pub(super) async fn receipts(store: &Store, deliveries: &[String]) -> Result<BTreeMap<String, (i64, String)>, Error> {
     ledger::repository::receipts::of_deliveries(store, deliveries).await
 }
 
-/// Like [`receipts`], but from the ledger entries of these versions, because the database expires receipts. The ledger is
-/// queried again only for withdrawals, which are separate events.
+/// Returns receipt times and receipts by delivery ID from the ledger entries of these record versions, because the database
+/// expires receipts. The ledger is queried again only for the withdrawals among `deliveries`, which are separate events.
 pub(super) async fn receipts_from_ledger(
     store: &Store,
     versions: &[Version],

@@ -24,8 +24,8 @@ use model::{
 };
 use settings::keys::Keys;
 
-/// Publishes a dispute's pending withdrawals, then marks them as sent. After a crash in between, they are published again
-/// with the same IDs.
+/// Publishes a dispute's pending withdrawals (deletions for partners that hold the wrong record but may not get the corrected
+/// one), then marks them as sent. After a crash in between, they are published again with the same IDs.
 pub(super) async fn publish_due(
     bus: &dyn Bus,
     disputes: &DisputeStore,
@@ -63,8 +63,8 @@ pub(super) async fn publish_due(
     Ok(())
 }
 
-/// Rebuilds, with the same IDs, a withdrawal that was lost with its queue. Returns `None` if the receiver has since been sent
-/// a newer version.
+/// Rebuilds, with the same IDs, the message that tells the partner `subscription` to delete the wrong record of the dispute
+/// `id`, after it was lost with its queue. Returns `None` if the partner has since been sent a newer version.
 ///
 /// # Errors
 /// The database failed, the dispute or receiver is unknown, or part of the archive or the wrong copy cannot be read.
@@ -89,14 +89,15 @@ pub async fn rebuild_withdrawal(
     Ok(copy.deliveryid.as_ref().map(|delivery| Message::delivery(&SubscriptionId::from(subscription), delivery, &copy)))
 }
 
-/// Returns the latest delivery to a receiver of the corrected version or a later one. A backfill may have delivered the
-/// corrected version itself.
+/// Returns the latest delivery to the partner `to` of the record version that corrected the dispute or of a later version, or
+/// `None` if there is none. A backfill may have delivered the corrected version itself.
 fn newer<'a>(versions: &'a [Version], dispute: &Dispute, to: &Receiver) -> Option<&'a Recipient> {
     let since = versions.iter().position(|version| version.event_id == dispute.fix_event)?;
     versions[since..].iter().rev().find_map(|version| version.to(&to.subscription))
 }
 
-/// Builds the deletion event for a receiver, with the identifiers under which it knows the record.
+/// Builds the event that tells the partner `to` to delete a disputed record, with the identifiers under which that partner
+/// knows it. `wrong` is the copy that it received, if still retained.
 fn withdrawal(keys: &Keys, agreements: &Agreements, dispute: &Dispute, to: &Receiver, wrong: Option<&Event>) -> Event {
     let receiver = SubscriptionId::from(to.subscription.as_str());
     let name = format!("{}/{}", dispute.id, to.subscription);
@@ -140,15 +141,15 @@ fn withdrawal(keys: &Keys, agreements: &Agreements, dispute: &Dispute, to: &Rece
     copy
 }
 
-/// Returns the stored partition key of the disputed version, if this receiver got that version. A decryption failure returns
-/// `None`, so that it does not block the withdrawal.
+/// Returns the partition key that the dispute stored for the disputed version, if the partner `to` got that version. A
+/// decryption failure returns `None`, so that it does not block the deletion for that partner.
 fn stored_partition_key(keys: &Keys, dispute: &Dispute, to: &Receiver) -> Option<PartitionKey> {
     let sealed = dispute.said.partition.as_deref().filter(|_| to.wrong_event == dispute.event_id)?;
     String::from_utf8(keys.open(sealed)?).ok().map(PartitionKey::from)
 }
 
-/// Extracts the agreement's key fields from the receiver's copy. Without a copy the result is empty, and the subject alone
-/// identifies the record.
+/// Returns the record for a deletion: the fields that the partner's agreement uses as a key, taken from the `wrong` copy that
+/// it received. Without a copy the result is empty, and the subject alone identifies the record.
 fn key(agreements: &Agreements, dataset: &str, to: &Receiver, wrong: Option<&Event>) -> Value {
     let terms = compare::applicable_agreements(agreements, &to.subscription, &to.agreement, dataset, &to.purpose);
     let fields: Vec<String> = terms.iter().flat_map(|one| agreements.delete_key_fields(&to.subscription, &one.id)).collect();
@@ -157,7 +158,8 @@ fn key(agreements: &Agreements, dataset: &str, to: &Receiver, wrong: Option<&Eve
     Value::Object(key_fields.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>())
 }
 
-/// Records a published withdrawal in one transaction: its state, the reconciliation counts and the ledger entry.
+/// Marks as sent the deletion `copy` that was published to the partner `to`, and adds it to the reconciliation counts and the
+/// ledger, in one transaction.
 async fn record_sent(
     disputes: &DisputeStore,
     dispute: &Dispute,

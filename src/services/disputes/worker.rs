@@ -27,7 +27,8 @@ use model::{agreements::Agreements, clock};
 
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Advances open disputes once a second until cancelled.
+/// Once a second until cancelled, queues new disputes, detects corrected records, collects partners' receipts and closes
+/// finished disputes.
 pub fn run(
     bus: Arc<dyn Bus>,
     disputes: DisputeStore,
@@ -45,7 +46,8 @@ pub fn run(
     })
 }
 
-/// Advances every open dispute once, and returns the number closed.
+/// Runs one pass over all open disputes: queues new ones, detects corrected records, collects partners' receipts and closes
+/// finished ones. Returns the number closed.
 ///
 /// # Errors
 /// For at least one dispute, the database or the bus failed or another process got there first. Completed work is kept.
@@ -53,7 +55,8 @@ pub async fn step(bus: &dyn Bus, disputes: &DisputeStore, agreements: &Agreement
     pass(bus, disputes, agreements, &mut ReceiptBackoff::default()).await
 }
 
-/// Like [`step`], but skips disputes that await receipts and were checked recently.
+/// Runs one pass over the open disputes like [`step`], but skips those that await receipts and were checked recently. Returns
+/// the number closed.
 async fn pass(
     bus: &dyn Bus,
     disputes: &DisputeStore,
@@ -106,7 +109,7 @@ async fn finish(bus: &dyn Bus, disputes: &DisputeStore, agreements: &Agreements,
     close(disputes, dispute).await
 }
 
-/// Moves a new dispute into the queue of the owning system's office.
+/// Moves a new dispute into the queue of the office whose source system owns the disputed record, and logs that in the ledger.
 async fn queue(disputes: &DisputeStore, dispute: &Dispute) -> Result<(), Error> {
     let mut tx = disputes.store.begin().await?;
     if !repository::mark_queued(&mut tx, &dispute.id).await? {
@@ -117,7 +120,8 @@ async fn queue(disputes: &DisputeStore, dispute: &Dispute) -> Result<(), Error> 
     tx.commit().await
 }
 
-/// Records the receipts that have arrived. A receipt for a version newer than the correction also counts.
+/// Marks the partners that have confirmed a dispute's correction or deletion as `received`. A receipt for a record version
+/// newer than the correction also counts.
 async fn record_receipts(disputes: &DisputeStore, dispute: &Dispute) -> Result<(), Error> {
     let mut open = repository::receivers(&disputes.store, &dispute.id).await?;
     open.retain(|one| one.state == "sent");
@@ -150,7 +154,8 @@ async fn record_receipts(disputes: &DisputeStore, dispute: &Dispute) -> Result<(
     repository::mark_received(&disputes.store, &dispute.id, &rows.into_values().collect::<Vec<_>>()).await
 }
 
-/// Closes an answered dispute if no receipt is outstanding. Returns whether it was closed.
+/// Closes an answered dispute and logs that in the ledger, unless a partner has yet to confirm the correction. Returns whether
+/// it was closed.
 async fn close(disputes: &DisputeStore, dispute: &Dispute) -> Result<bool, Error> {
     let mut tx = disputes.store.begin().await?;
     if !repository::close(&mut tx, &dispute.id).await? {

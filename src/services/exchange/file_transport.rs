@@ -42,8 +42,8 @@ enum FolderLocation {
     Server { target: SftpTarget, interval: Duration, last_listed: Mutex<Option<Instant>> },
 }
 
-/// Creates the file transport from a partner file's query endpoint. `seed` is the seed of the hub's signing key for this
-/// bank.
+/// Creates the transport that exchanges asset verification files with a bank through the local or SFTP folder in `endpoint`.
+/// `seed` is the seed of the hub's signing key for this bank.
 pub fn open(partner: &str, endpoint: &QueryEndpoint, form: LineFormat, seed: [u8; 32]) -> Result<FileTransport, Vec<Fault>> {
     let location = match endpoint.url.strip_prefix("file://") {
         Some(path) if Path::new(path).is_absolute() => FolderLocation::Disk(PathBuf::from(path)),
@@ -105,7 +105,8 @@ impl FileTransport {
         }
     }
 
-    /// Records a directory listing and returns the names of the finished files.
+    /// Updates the tracked state of the bank's `in` directory from a new listing, and logs a warning if a file has become
+    /// stuck. Returns the names of the answer files to read, oldest first.
     fn record_listing(&self, listing: impl Iterator<Item = (String, Stamp)>) -> Vec<String> {
         let mut inbox = self.inbox.lock().unwrap_or_else(PoisonError::into_inner);
         if inbox.update_listing(listing, clock::system_now().unix_timestamp()) {
@@ -115,8 +116,9 @@ impl FileTransport {
         inbox.finished()
     }
 
-    /// Removes a file that has stayed empty for a long time, and returns whether it was such a file. Being briefly unchanged
-    /// is not enough, because a bank's program may create the file first and write it only after all its checks.
+    /// Removes the file `name` from the bank's `in` directory if it has stayed empty for a long time, and returns whether it
+    /// had. Being briefly unchanged is not enough, because a bank's program may create the file first and write it only after
+    /// all its checks.
     pub async fn remove_if_left_empty(&self, name: &str) -> Result<bool, Fault> {
         let is_left = self.inbox.lock().unwrap_or_else(PoisonError::into_inner).is_left_empty(name);
         if is_left {

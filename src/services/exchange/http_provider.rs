@@ -84,7 +84,7 @@ impl HttpProvider {
         Self { client, signer, format, content_type, partner: partner.to_owned(), quiet_until: AtomicI64::new(0) }
     }
 
-    /// Signs and posts a message, wrapping it as an XML or SOAP document if needed.
+    /// Signs `body` under the message id `id` and posts it to the bank, wrapping it as an XML or SOAP document if needed.
     async fn call(&self, id: &str, body: String) -> Result<PartnerResponse, egress::Error> {
         let body = match self.format {
             WireFormat::Json => body,
@@ -125,7 +125,8 @@ impl WireFormat {
         }
     }
 
-    /// Interprets the HTTP response to the query `number`.
+    /// Maps a bank's HTTP response to the asset query `number` to a reply: an answer (200), an acknowledgement (202), a
+    /// conflict (409), a rejection (400, 413, 422), or otherwise unavailable.
     fn reply(self, response: &PartnerResponse, number: &str) -> Reply {
         match response.status.as_u16() {
             202 => Reply::Acknowledged,

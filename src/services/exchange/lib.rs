@@ -62,14 +62,15 @@ const FIRST_SCAN_TIMEOUT: Duration = Duration::from_secs(300);
 /// Maximum number of unfetched queries in a mailbox.
 const CAPACITY: u32 = 1_000_000;
 
-/// Returns the transports of all providers, or the errors if any of them cannot be set up.
+/// Creates the transports to all asset verification providers (banks and agencies), or returns the errors if any of them cannot
+/// be set up.
 pub fn providers(hub: &Hub) -> Result<Providers, Vec<Fault>> {
     let (providers, faults) = usable_providers(hub);
     if faults.is_empty() { Ok(providers) } else { Err(faults) }
 }
 
-/// Returns the transports of the providers that can be set up, and the errors of the others. A provider is reached at its
-/// query URL if it has one, and otherwise through its mailbox.
+/// Returns the transports to the asset verification providers (banks and agencies) that can be set up, and the errors of the
+/// others. A provider is reached at its query URL if it has one, and otherwise through its mailbox.
 pub fn usable_providers(hub: &Hub) -> (Providers, Vec<Fault>) {
     let (mut providers, mut faults) = (Providers::new(), Vec::new());
     for source in hub.books().providers.iter() {
@@ -87,7 +88,8 @@ pub fn usable_providers(hub: &Hub) -> (Providers, Vec<Fault>) {
     (providers, faults)
 }
 
-/// Creates the transport to a provider whose partner file has a query URL. Nothing is sent.
+/// Creates the HTTP or folder transport to an asset verification provider, without sending anything. Returns `None` if the
+/// partner is not a provider or its file has no query URL.
 ///
 /// # Errors
 /// The URL, or a key or certificate for it, is unusable.
@@ -103,8 +105,8 @@ pub fn provider_at_url(keys: &Keys, partner: &Partner) -> Result<Option<Arc<dyn 
     open(keys, partner, answers.format.as_str(), endpoint).map(Some).map_err(|faults| faults.into_iter().map(in_file).collect())
 }
 
-/// Runs the exchange until cancelled. Each provider has its own lane, so a slow one delays only its own queries. Housekeeping
-/// runs alongside the lanes.
+/// Sends asset verification queries to the providers (banks and agencies) and collects their answers until cancelled. Each
+/// provider has its own task, so a slow one delays only its own queries. Deadline enforcement and cleanup run alongside.
 pub fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(run_within(hub, providers, FIRST_SCAN_TIMEOUT, cancel))
 }
@@ -144,7 +146,8 @@ async fn run_within(hub: Arc<Hub>, providers: Providers, scan_timeout: Duration,
     }
 }
 
-/// Runs housekeeping: expires authorisations and deadlines, and destroys details whose retention has ended.
+/// Expires asset verification authorisations and deadlines, and destroys financial details whose retention has ended. Errors
+/// are logged, and the next call retries.
 async fn housekeeping(hub: &Hub, verification: &VerificationStore) {
     if let Err(error) = worker::housekeeping(verification, &hub.agreements, clock::millis()).await {
         tracing::warn!(code = %error.fault().code, "cannot update verification reports, will retry");
@@ -154,8 +157,9 @@ async fn housekeeping(hub: &Hub, verification: &VerificationStore) {
     }
 }
 
-/// Sends one provider's queries and collects its answers until cancelled. Cancels `scanned` after the first pass without a
-/// database error, even if the folder failed, so that one folder cannot block all deadlines.
+/// Sends asset verification queries to the provider `code` and collects its answers until cancelled. Cancels `scanned` after
+/// the first pass without a database error, even if the provider's folder failed, so that one folder cannot block all
+/// deadlines.
 async fn lane(
     hub: Arc<Hub>,
     code: String,

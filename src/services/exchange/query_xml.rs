@@ -46,7 +46,7 @@ fn element(name: &str, text: &str) -> String {
     format!("<{name}>{}</{name}>", escaped(text))
 }
 
-/// Serializes a query as an `<AssetQuery>` element.
+/// Serializes an asset verification query record as an `<AssetQuery>` XML element.
 pub(super) fn query(record: &Value) -> String {
     let subject = &record["subject"];
     let one = |name: &str, value: &Value| element(name, value.as_str().unwrap_or_default());
@@ -60,7 +60,7 @@ pub(super) fn query(record: &Value) -> String {
     format!("<AssetQuery>{}</AssetQuery>", inner.concat())
 }
 
-/// Serializes the reason why an answer was rejected as an `<AssetRefusal>` element.
+/// Serializes the reason why the hub rejected a bank's answer as an `<AssetRefusal>` XML element.
 pub(super) fn refusal(refusal: &Refusal) -> String {
     let inner = [
         element("QueryNo", &refusal.query_no),
@@ -89,7 +89,7 @@ fn escaped(text: &str) -> String {
     partial_escape(text.replace(is_forbidden, "\u{fffd}")).into_owned()
 }
 
-/// Converts an XML answer into the structure of a JSON answer.
+/// Converts a bank's XML or SOAP answer to an asset query into the structure of a JSON answer.
 ///
 /// # Errors
 /// The bytes are not a document with exactly one `<AssetAnswer>`.
@@ -127,9 +127,9 @@ fn row(bytes: &[u8], path: &str) -> Result<Map<String, Value>, Fault> {
     row.data.as_object().cloned().ok_or_else(wrong)
 }
 
-/// Returns whether `name` is an attribute that can safely be ignored. Most describe only formatting. But ignoring `Ccy="USD"` or
-/// `unit="万元"` would turn the amount into yuan, and ignoring `per="year"` would turn it into a monthly wage. `elements` is the
-/// element table in use, since on an account a period is only its term.
+/// Returns whether `name` is an XML attribute in a bank's answer that can safely be ignored. Most describe only formatting. But
+/// ignoring `Ccy="USD"` or `unit="万元"` would turn the amount into yuan, and ignoring `per="year"` would turn it into a monthly
+/// wage. `elements` is the element table in use, since on an account a period is only its term.
 fn is_ignorable_attribute(name: &str, value: &Value, elements: &[(&str, &str)]) -> bool {
     let Some(name) = name.strip_prefix('@') else { return false };
     let text = value.as_str().unwrap_or_default();

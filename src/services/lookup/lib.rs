@@ -54,8 +54,8 @@ impl<'h> LookupService<'h> {
         Self { hub }
     }
 
-    /// Runs a partner's lookup, counts it against the quota and audits it. `id` identifies the lookup and is the same on a
-    /// retry.
+    /// Returns the latest records of a dataset about one person or case, filtered by the partner's agreement. Counts the lookup
+    /// against the daily quota and logs it in the ledger. `id` identifies the lookup and is the same on a retry.
     ///
     /// # Errors
     /// The lookup is not permitted, or the database failed. Nothing was disclosed.
@@ -92,7 +92,8 @@ impl<'h> LookupService<'h> {
         Ok(LookupResponse::of(agreement, records, next))
     }
 
-    /// Validates a lookup and returns the agreement that permits it.
+    /// Validates a partner's lookup request, including the person's signed authorisation if one is required, and returns the
+    /// data-sharing agreement that permits it.
     async fn authorise_lookup(&self, partner: &str, dataset: &str, request: &LookupRequest) -> Result<&Agreement, LookupError> {
         request.check()?;
         let agreement = self.select_agreement(partner, dataset, request.agreement.as_deref())?;
@@ -100,7 +101,8 @@ impl<'h> LookupService<'h> {
         Ok(agreement)
     }
 
-    /// Returns one page of the records that may be disclosed, and the cursor of the next page.
+    /// Finds the latest records that match the person or number in a lookup request, and returns one page of them, filtered by
+    /// the agreement. Also returns the next page's cursor, or `None` on the last page. `id` identifies the lookup.
     async fn disclosed_page(
         &self,
         persons: &StoreIndex,
@@ -160,8 +162,8 @@ impl<'h> LookupService<'h> {
         Ok((records.into_iter().take(limit).map(|(_, copy)| copy).collect(), next))
     }
 
-    /// Selects the one agreement that a lookup runs under, which determines its purpose, authorisation, quota and fields. If
-    /// several fit, `named` must choose one.
+    /// Selects the partner's one valid agreement that permits lookups in the dataset, which determines the purpose,
+    /// authorisation, quota and fields. If several fit, `named` must give the id of one.
     fn select_agreement(&self, partner: &str, dataset: &str, named: Option<&str>) -> Result<&Agreement, LookupError> {
         let all = self.hub.agreements.partner(partner).map_or(&[][..], |partner| &partner.agreements);
         let valid = all
@@ -179,7 +181,8 @@ impl<'h> LookupService<'h> {
         })
     }
 
-    /// Checks the person's signed authorisation, if the agreement requires one.
+    /// Checks that the person being looked up has signed a valid authorisation that covers the lookup, if the agreement
+    /// requires one.
     async fn check_authorisation(&self, agreement: &Agreement, request: &LookupRequest) -> Result<(), LookupError> {
         if !agreement.authorisation {
             return Ok(());
@@ -210,7 +213,8 @@ impl<'h> LookupService<'h> {
         Ok(())
     }
 
-    /// Returns the IDs of the dataset's objects whose records have named the person, under any of the person's keys.
+    /// Returns the IDs of the dataset's records in which any version has named the person, under the person's current or former
+    /// keys.
     async fn of_person(&self, persons: &StoreIndex, key: &PersonKey, dataset: &str) -> Result<BTreeSet<String>, Error> {
         let keys = persons.keys_of(key).await?;
         let lines = line::of_persons(&self.hub.store, keys.iter().map(PersonKey::as_str)).await?;
@@ -222,8 +226,8 @@ impl<'h> LookupService<'h> {
         Ok(received.filter_map(objects).flatten().collect())
     }
 
-    /// Returns the IDs of the objects with this source key in any system, and of those in the case with this number. The
-    /// number may be one of the partner's pseudonyms.
+    /// Returns the IDs of the dataset's records that would have `number` as their key in any source system, and of those in the
+    /// case with this number. The number may be one of the partner's pseudonyms.
     async fn of_number(&self, partner: &str, number: &str, dataset: &str) -> Result<BTreeSet<String>, Error> {
         let (number, mut objects) = (self.hub.agreements.source_key(partner, Scope::Field, number), BTreeSet::new());
         for system in ledger::books::systems(&self.hub.store).await? {

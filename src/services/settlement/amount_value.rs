@@ -17,8 +17,9 @@ pub(super) fn has_figure(value: &Value) -> bool {
     value.to_string().contains(|c: char| c.is_numeric() && c != '0')
 }
 
-/// Reads an amount that may appear in several objects and under two names. All non-zero values must be equal, and zeros and
-/// blanks next to them are ignored.
+/// Reads an amount in yuan that may appear in several `inputs` and under either of two `names`, or returns `None` if it is
+/// absent. All non-zero values must be equal, and zeros and blanks next to them are ignored. With `negated`, expects a negative
+/// amount and returns its absolute value.
 pub(super) fn consistent_amount(
     inputs: &[&Map<String, Value>],
     names: [&str; 2],
@@ -47,8 +48,8 @@ pub(super) fn consistent_amount(
     Ok(found)
 }
 
-/// Parses an amount from a number or string, exact to the fen. With `negated`, requires a negative or zero amount and returns
-/// its absolute value.
+/// Parses an amount in yuan from a JSON number or string, exact to the fen (0.01 yuan). With `negated`, requires a negative or
+/// zero amount and returns its absolute value. `pointer` names the field in errors.
 pub(super) fn amount(value: &Value, pointer: &str, negated: bool) -> Result<Decimal, Fault> {
     let bad = |message: String| Fault::new(BAD_AMOUNT, message).at_pointer(pointer.to_owned());
     let text = match value {

@@ -44,13 +44,14 @@ const FIELDS: [(&str, &str, bool, bool); 9] = [
 const SOAP_ALIASES: [(&str, &str); 3] =
     [("insurancepay", "basic_pay"), ("illnesspay", "critical_pay"), ("insuranceexpense", "in_scope")];
 
-/// Returns whether `field` is the name or alias of an amount.
+/// Returns whether `field` is the name of a medical bill's amount, or its alias in the national medical insurance interface.
 pub(super) fn is_amount(field: &str) -> bool {
     !field.is_empty() && FIELDS.iter().any(|(name, alias, ..)| field == *name || field == *alias)
 }
 
 impl BillAmounts {
-    /// Parses the amounts in `input`, which is at the JSON pointer `at` in `case`. With `reversal`, expects negative amounts.
+    /// Parses the amounts of a medical bill from `input`, which is at the JSON pointer `at` in the whole request `case`. With
+    /// `reversal`, expects negative amounts.
     ///
     /// Payments by other payers are also read from `case`, because missing them would increase the aid.
     ///
@@ -139,7 +140,8 @@ impl BillAmounts {
         Ok(amounts)
     }
 
-    /// Builds the JSON details of a settlement, which the caller stores encrypted next to its columns.
+    /// Builds the JSON details of a medical aid settlement from these amounts, the person, the policy `version`, the admission
+    /// date and the extra `details`. The caller stores the result encrypted.
     pub(super) fn detail_json(&self, person: &str, version: &str, admitted: Date, details: &Map<String, Value>) -> Value {
         let yuan = |amount: Decimal| format!("{amount:.2}");
         let mut body = json!({
@@ -153,7 +155,8 @@ impl BillAmounts {
         body
     }
 
-    /// Checks that the amounts are consistent.
+    /// Checks that no amount of the bill is negative and that the amount covered by insurance rules (`in_scope`) does not
+    /// exceed the total.
     ///
     /// # Errors
     /// An amount is negative, or the in-scope amount exceeds the total.
@@ -191,8 +194,8 @@ fn bare(name: &str) -> String {
     name.to_lowercase().replace('_', "")
 }
 
-/// Adds a "did you mean" hint. It never suggests `insurance_type` for an amount, because there the amount would not reduce
-/// the aid.
+/// Adds to an unknown-field error a "did you mean" hint with the `known` field name closest to `key`. It never suggests
+/// `insurance_type` for an amount, because there the amount would not reduce the aid.
 fn with_hint(fault: Fault, key: &str, mut known: Vec<&str>) -> Fault {
     let bare = bare(key);
     let key = SOAP_ALIASES.into_iter().find(|(soap, _)| bare.starts_with(*soap)).map_or(key, |(_, field)| field);

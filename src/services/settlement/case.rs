@@ -45,7 +45,8 @@ pub struct Quote {
 }
 
 impl AidCase {
-    /// Parses a case in the format of `medaid_cases.json`. The amounts may be under `input` or at the top level.
+    /// Parses the input of a medical aid calculation (patient category, service, dates and bill) in the format of
+    /// `medaid_cases.json`. The amounts may be under `input` or at the top level.
     ///
     /// # Errors
     /// The first invalid field, with its JSON pointer.
@@ -79,7 +80,8 @@ impl AidCase {
         })
     }
 
-    /// Calculates the aid. `today` is used if the case has no admission date.
+    /// Calculates the medical aid for this bill under the policy rule in force on the admission date, or on `today` if there is
+    /// no admission date.
     ///
     /// # Errors
     /// No rule applies, or the amounts are inconsistent.

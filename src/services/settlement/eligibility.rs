@@ -62,7 +62,8 @@ impl EligibilityRegister {
         Self { store, keys, identity, cache: Cache::builder().max_capacity(CACHE_CAPACITY).time_to_live(CACHE_TTL).build() }
     }
 
-    /// Returns the normalized ID number and the person's eligibility on `day`.
+    /// Returns the resident ID number in its 18-character form, and the person's eligibility for medical aid on `day`. The
+    /// result may come from the cache.
     ///
     /// # Errors
     /// The ID number is invalid, or the database failed.
@@ -74,8 +75,8 @@ impl EligibilityRegister {
         Ok((number, found))
     }
 
-    /// Returns the eligibility for each pair of normalized ID number and date. Uses at most three database queries for any
-    /// number of pairs.
+    /// Returns the eligibility for medical aid for each pair of normalized resident ID number and date, in order. Uses the
+    /// cache, and at most three database queries for any number of pairs.
     pub(super) async fn look_up_all(&self, queries: &[(String, Date)]) -> Result<Vec<Arc<Snapshot>>, db::Error> {
         // Placeholder numbers map to the empty hash, which matches nobody.
         let hash_of = |number: &str| if is_dummy(number) { String::new() } else { self.identity.number_hash(number) };
@@ -96,8 +97,8 @@ impl EligibilityRegister {
         Ok(found.into_iter().flatten().collect())
     }
 
-    /// Lists the ID numbers of everyone who may be entitled through the records of a county, given all of that county's
-    /// codes.
+    /// Lists the resident ID numbers of everyone who may be entitled to medical aid through the assistance records of a county,
+    /// given all of that county's division codes.
     pub(super) async fn residents(&self, codes: &[String]) -> Result<Vec<String>, db::Error> {
         let mut cases: Vec<String> = Vec::new();
         for county in codes {
@@ -144,10 +145,10 @@ impl EligibilityRegister {
         Ok(persons_by_hash)
     }
 
-    /// Decrypts the records that apply to a person and adds them to `person`.
+    /// Decrypts the assistance records that apply to a person and adds them to `person`.
     ///
-    /// A household's cases do not apply to a person who has left it or whom it does not cover. Tekun is individual, so it
-    /// applies regardless.
+    /// A household's cases do not apply to a person who has left it or whom it does not cover. Extreme poverty support (tekun)
+    /// is individual, so it applies regardless.
     fn open(&self, person: &mut PersonRecords, records: &[EligibilityRecord]) -> Result<(), db::Error> {
         let body = |row: &EligibilityRecord| db::sealed::json::<Value>(&self.keys, row.encrypted_body());
         let (households, others): (Vec<_>, Vec<_>) = records.iter().partition(|row| row.dataset() == "household");

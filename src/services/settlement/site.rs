@@ -37,7 +37,7 @@ pub struct InstitutionConnections {
     pub keys: Keys,
 }
 
-/// Generates a random secret for [`InstitutionConnections::connect`].
+/// Generates a random request signing secret (32 bytes, in hex) for [`InstitutionConnections::connect`].
 pub fn fresh_secret() -> String {
     let mut bytes = [0_u8; 32];
     rand::rng().fill_bytes(&mut bytes);
@@ -45,7 +45,8 @@ pub fn fresh_secret() -> String {
 }
 
 impl InstitutionConnections {
-    /// Connects an institution, or rotates the secret of a connected institution. Logs `by` in the ledger.
+    /// Gives a hospital or pharmacy access to the settlement API from `networks` with this signing secret, or rotates its
+    /// secret, in which case the old one stays valid for seven days. Logs the operator `by` in the ledger.
     ///
     /// # Errors
     /// The database failed.
@@ -67,7 +68,8 @@ impl InstitutionConnections {
         tx.commit().await
     }
 
-    /// Finds a currently connected institution.
+    /// Loads and decrypts the settlement API credentials of a hospital or pharmacy, or returns `None` if it is unknown or
+    /// disconnected.
     ///
     /// # Errors
     /// The database failed.
@@ -75,7 +77,7 @@ impl InstitutionConnections {
         Ok(visits::active_connection(&self.store, institution).await?.map(|stored| self.decrypt(stored)))
     }
 
-    /// Lists all institutions, including disconnected ones.
+    /// Lists the settlement API credentials of all hospitals and pharmacies, including disconnected ones.
     ///
     /// # Errors
     /// The database failed.
@@ -83,7 +85,8 @@ impl InstitutionConnections {
         Ok(visits::connections(&self.store).await?.into_iter().map(|stored| self.decrypt(stored)).collect())
     }
 
-    /// Disconnects an institution immediately. Returns whether it was connected.
+    /// Ends a hospital's or pharmacy's access to the settlement API immediately, and logs the operator `by` in the ledger.
+    /// Returns `false` if it was not connected.
     ///
     /// # Errors
     /// The database failed.

@@ -14,7 +14,8 @@ use versions::repository::objects;
 const ANSWERED_EARLY: &str = "dated-before-sending";
 
 impl BatchState {
-    /// Loads the previous sequence of each payment whose latest version is dated after an incoming response.
+    /// For each payment whose latest version is dated after a bank response in this batch, loads the version number
+    /// (`sequence`) that preceded that latest version.
     pub(super) async fn load_previous_sequences(&mut self, store: &Store, items: &[Item]) -> Result<(), Error> {
         let early = items.iter().filter(|item| item.event.is_bank_answer()).filter_map(|item| {
             let last = self.latest.get(&item.object).filter(|last| last.sequence > item.event.sequence)?;
@@ -27,7 +28,8 @@ impl BatchState {
         Ok(())
     }
 
-    /// Raises the sequence of such a response above its line, because receivers order by sequence too. Returns whether it did.
+    /// If the item is a bank response dated before the payroll line that it answers, raises its version number (`sequence`)
+    /// above the line's and adds a quality remark, because partners order by `sequence` too. Returns whether it was raised.
     pub(super) fn raise_early_response(&mut self, Item { event, object, .. }: &mut Item) -> bool {
         let last = self.latest.get(object).filter(|_| event.dataset_name() == "assistance-payment");
         let Some(last) = last.map(|last| last.sequence) else { return false };
@@ -43,10 +45,11 @@ impl BatchState {
         is_early
     }
 
-    /// Returns whether a record is a response that follows the version with sequence `last`.
+    /// Returns whether `event` is a bank response that belongs after the latest version of the payment `object`, whose version
+    /// number is `last`.
     ///
-    /// If the line was sent again, the response may belong to the first sending, so it does not follow. If the latest version is
-    /// a response that was raised directly above its line, the dates of the two responses decide.
+    /// If the payroll line was sent again, the response may belong to the first sending, so it does not follow. If the latest
+    /// version is a response that was raised directly above its line, the dates of the two responses decide.
     fn follows(&self, event: &Event, object: &str, last: i64) -> bool {
         let earlier = self.previous_sequences.get(object).copied();
         self.states.get(object).filter(|_| event.is_bank_answer()).is_some_and(|case| match case.state.as_str() {

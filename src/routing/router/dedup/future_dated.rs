@@ -8,14 +8,15 @@ use crate::{Item, RouteOutcome};
 use errors::Code;
 use model::clock;
 
-/// A record is stale because its object's latest version is dated in the future.
+/// A record is stale because its latest stored version is dated in the future.
 const FUTURE_DATED: Code = Code::new(5311);
 
 /// How far a source's clock may be ahead without a warning, in milliseconds.
 const SKEW_MS: i64 = 300_000;
 
 impl BatchState {
-    /// Warns about records that a wrong clock may have made stale. In reconciliation they look like any other late record.
+    /// Logs a warning for each source system whose records were dropped as stale because their latest version is dated in the
+    /// future. In reconciliation they look like any other late record.
     pub(crate) fn warn_if_future_dated(&self, items: &[Item]) {
         for (system, (first, records)) in self.superseded_by_future(items, clock::millis()) {
             tracing::warn!(
@@ -28,7 +29,8 @@ impl BatchState {
         }
     }
 
-    /// Returns, for each system, the first such record's event id and their count.
+    /// Finds the records that are stale because their latest version is dated after `now` (Unix milliseconds) plus the allowed
+    /// skew. Returns, for each source system, the first event id and the number of such records.
     fn superseded_by_future<'i>(&self, items: &'i [Item], now: i64) -> FxHashMap<&'i str, (&'i str, usize)> {
         let mut found: FxHashMap<&str, (&str, usize)> = FxHashMap::default();
         for Item { event, object, .. } in items.iter().filter(|item| matches!(item.outcome, RouteOutcome::Superseded)) {

@@ -7,7 +7,7 @@ use crate::RouteOutcome;
 use errors::{Code, Fault};
 use model::{clock, event::Event};
 
-/// The record's sequence is a counter, while that of its object's latest version is a timestamp.
+/// The record's `sequence` is a counter, while that of its latest stored version is a timestamp.
 const SCALE_MISMATCH: Code = Code::new(5312);
 
 /// Sequences that are timestamps: Unix milliseconds from 2001 on, and 14-digit date-times.
@@ -15,7 +15,8 @@ const TIMES: Range<i64> = 1_000_000_000_000..100_000_000_000_000;
 /// Sequences that are far below those. This includes Unix seconds.
 const COUNTERS: Range<i64> = 0..100_000_000_000;
 
-/// Returns the outcome for a record that differs from the latest version and has a lower sequence.
+/// Returns the outcome for a changed record whose version number (`sequence`) is below `last`, that of its latest version:
+/// `Rejected` if it is a counter while `last` is a timestamp, otherwise `Superseded`.
 pub(super) fn lower_sequence_outcome(last: i64, event: &Event) -> RouteOutcome {
     let is_counter = || COUNTERS.contains(&event.sequence) && event.day() != clock::day_of(event.sequence);
     if !TIMES.contains(&last) || !is_counter() {

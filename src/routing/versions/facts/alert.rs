@@ -14,7 +14,7 @@ pub use crate::repository::facts::{
     prepare_reopening, resolve_unmatched_id_alerts,
 };
 
-/// Derives an alert's id from its rule and object, so that repeated findings give one alert.
+/// Derives a supervision alert's id by hashing its rule and the id of its record, so that repeated findings give one alert.
 pub fn id_of(rule: &str, object_id: &str) -> String {
     let mut hash = Sha256::new();
     hash.update(rule.as_bytes());
@@ -23,7 +23,8 @@ pub fn id_of(rule: &str, object_id: &str) -> String {
     unlike_numbers(&hash.finalize()[..12])
 }
 
-/// Upserts alerts. An existing alert keeps its state, except that a `gone` alert is reopened.
+/// Upserts supervision alerts. An existing alert keeps its state, except that a `gone` alert (whose cause had disappeared) is
+/// reopened.
 ///
 /// The due date is reset if the severity changed or the alert is reopened. The exception is an alert that went away during a
 /// person split that was later undone, and has the same evidence.

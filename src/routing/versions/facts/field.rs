@@ -51,13 +51,15 @@ pub(super) const ENDED_ON: &str = "ended_on";
 /// The query kinds whose answers trigger a case review. Most answers come from banks, and no rule uses those.
 const REVIEWED: [&str; 2] = ["WAGE", "VEHICLE"];
 
-/// Returns whether this record is relevant to the rules.
+/// Returns whether the supervision rules need this record. Only `asset-query` records that ask about neither wages nor vehicles
+/// are excluded.
 pub(super) fn is_kept(dataset: &str, record: &Value) -> bool {
     let is_reviewed = |kind: &Value| kind.as_str().is_some_and(|kind| REVIEWED.contains(&kind));
     dataset != "asset-query" || record["kinds"].as_array().is_none_or(|kinds| kinds.iter().any(is_reviewed))
 }
 
-/// Derives an extra fact field from the event around a record:
+/// Returns the name and value of an extra field for the supervision rules, derived from the event's date or quality remarks, or
+/// `None` if none of these applies:
 ///
 /// - For a payment: whether its period is the last month of a quarter that it covers.
 /// - For a case with a substitute application date: the day from which it is known. A person who enters a home may have been
@@ -84,13 +86,13 @@ pub(super) fn effective_day(event: &Event) -> String {
     event.day().min(clock::iso_date(clock::today()))
 }
 
-/// The fields that are kept of a dataset.
+/// Returns the fields of a dataset that are stored for the supervision rules, or `None` if no rule uses the dataset.
 pub fn fields_of(dataset: &str) -> Option<&'static [&'static str]> {
     FIELDS.iter().find(|(name, _)| *name == dataset).map(|(_, fields)| *fields)
 }
 
-/// Reduces a field to what the rules need: the steps of a `history`, the division and official status of a `target`, and the
-/// person keys of uncovered `members`.
+/// Reduces a record field to what the supervision rules need: the steps of a `history`, the division and official status of a
+/// complaint's `target`, and the person keys of household `members` who are not covered. Other fields are unchanged.
 pub(super) fn reduce_field<'v>(field: &str, value: &'v Value) -> Cow<'v, Value> {
     Cow::Owned(match field {
         "history" => {

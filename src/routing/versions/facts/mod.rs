@@ -26,7 +26,8 @@ use model::{china::keyed_hash::KeyedHash, clock, event::Event};
 use settings::keys::Keys;
 
 impl Fact {
-    /// Extracts the fact from an event. Returns `None` for datasets that no rule uses.
+    /// Extracts the supervision fact (the values that the fraud rules read) from an event. `persons` are the keys of the
+    /// persons that the record is about. Returns `None` for datasets that no rule uses.
     pub fn of<'a>(
         event: &Event,
         object_id: &str,
@@ -66,7 +67,8 @@ impl Fact {
     }
 }
 
-/// Builds the links of a record to its persons, household, certificate, cases and accounts.
+/// Returns the sorted `(kind, value)` pairs by which supervision rules find related records: the record's persons, household,
+/// certificate, cases and bank accounts. All values except person keys are keyed hashes.
 fn links<'a>(
     event: &Event,
     persons: impl IntoIterator<Item = &'a String>,
@@ -95,8 +97,9 @@ fn links<'a>(
     links
 }
 
-/// Stores the facts of a batch. The last version of each object wins. A delete keeps the preceding version's data, and the
-/// first of consecutive deletes sets the day.
+/// Stores a batch's supervision facts (the record values that the fraud rules read) and marks them for evaluation. The last
+/// version of each record wins. A delete keeps the preceding version's data, and the first of consecutive deletes sets the
+/// deletion date.
 ///
 /// # Errors
 /// The database failed.

@@ -25,7 +25,7 @@ use settings::keys::Keys;
 const PERSON: &str = "person";
 const ACCOUNT: &str = "account";
 
-/// The latest version of an object's fact.
+/// The latest version of a record's supervision fact (the values that the fraud rules read).
 #[derive(Default)]
 struct FactVersion<'a> {
     body: Cow<'a, [u8]>,
@@ -37,12 +37,15 @@ struct FactVersion<'a> {
     is_deleted: bool,
 }
 
-/// Returns whether history is kept for the facts of a dataset.
+/// Returns whether the supervision facts of this dataset keep data from their earlier versions, such as ended cases or former
+/// bank accounts.
 pub(super) fn is_kept(dataset: &str) -> bool {
     carry_over::of(dataset).is_some()
 }
 
-/// Returns, by object, the batch's last non-delete version with the history of earlier versions merged into its body.
+/// Merges history, such as ended cases or former accounts, from each record's earlier versions into its supervision fact.
+/// Returns the batch's last non-delete fact by record id, only for records that had an earlier version in a dataset with
+/// history.
 pub(super) async fn carried(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, Fact>, Error> {
     let (mut last, mut carried) = (stored(tx, keys, facts).await?, BTreeMap::new());
     for &fact in facts {
@@ -63,8 +66,8 @@ pub(super) async fn carried(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result
     Ok(carried)
 }
 
-/// Loads the stored versions of the batch's objects. A body that cannot be decrypted counts as empty, so that it does not
-/// block its replacement.
+/// Loads the stored supervision facts that precede these `facts`, by record id, for datasets that keep history. A body that
+/// cannot be decrypted counts as empty, so that it does not block its replacement.
 async fn stored<'a>(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, FactVersion<'a>>, Error> {
     let objects: BTreeSet<&String> =
         facts.iter().filter(|fact| !fact.is_first && is_kept(&fact.dataset)).map(|fact| &fact.object_id).collect();
@@ -100,8 +103,8 @@ impl<'a> FactVersion<'a> {
         self.links.iter().filter(move |link| link.0 == kind).map(|link| &link.1)
     }
 
-    /// Returns whether both versions share a person. If not, the row was corrected or reassigned, and the history does not
-    /// apply.
+    /// Returns whether this version and the newer `fact` mention at least one common person. If not, the source row was
+    /// corrected or reassigned, and the history does not apply.
     fn shares_person(&self, fact: &Fact) -> bool {
         self.linked(PERSON).any(|person| fact.links.iter().any(|link| link.1 == *person))
     }

@@ -24,7 +24,8 @@ pub struct CompactionRound {
 }
 
 impl CompactionRound {
-    /// Finds the packs in which half of the versions are superseded, or any are and the pack is over a month old.
+    /// Starts a compaction round by finding the packs (blocks of stored record versions) in which half of the versions are
+    /// superseded, or any are and the pack is over a month old.
     ///
     /// # Errors
     /// The database failed.
@@ -34,8 +35,8 @@ impl CompactionRound {
         Ok(Self { pending: objects::packs_to_compact(store, old).await? })
     }
 
-    /// Rewrites some of the packs and merges small ones. Returns how many it processed, and more may remain. Does nothing
-    /// while a backfill is open.
+    /// Rewrites the next few packs (blocks of stored record versions) without their superseded versions, and merges small
+    /// packs. Returns how many packs it processed, and more may remain. Returns 0 without changes while a backfill is open.
     ///
     /// # Errors
     /// The database failed. Nothing was changed.
@@ -58,7 +59,8 @@ impl CompactionRound {
     }
 }
 
-/// Copies the still-current versions of these packs into new packs, and deletes the old ones.
+/// Copies the still-current record versions from the `chosen` packs (compressed blocks) into new packs, and deletes the old
+/// packs. A damaged pack is kept and marked as damaged.
 async fn rewrite(tx: &mut Tx, keys: &Keys, chosen: &BTreeSet<i64>) -> Result<(), Error> {
     // Delete these first, so that rows which a router adds from now on survive, even for a damaged pack that is put back.
     objects::delete_superseded_counts(tx, chosen).await?;

@@ -22,15 +22,16 @@ const TIME_BUDGET: Duration = Duration::from_secs(3);
 pub struct DamagedPackSweep {
     /// The damaged packs to which no reference has been found so far.
     packs: BTreeSet<i64>,
-    /// The last object id scanned. Empty at the start.
+    /// The last record id scanned. Empty at the start.
     after: String,
 }
 
 impl DamagedPackSweep {
-    /// Continues the scan and returns whether it has finished. At the end, deletes the unreferenced packs.
+    /// Continues the scan for damaged packs (blocks of stored records) that hold no latest version any more, and deletes them
+    /// at the end. Returns `false` if the time budget ran out first.
     ///
-    /// Nothing is deleted during a backfill. Records that were stored again lie beyond its end, so only the damaged pack
-    /// shows that it is incomplete.
+    /// Nothing is deleted during a backfill. Records that were stored again lie beyond its end, so only the damaged pack shows
+    /// that it is incomplete.
     ///
     /// # Errors
     /// The database failed. The next call resumes at the same position.
@@ -54,7 +55,8 @@ impl DamagedPackSweep {
         Ok(true)
     }
 
-    /// Scans the next page of objects. Returns false at the end.
+    /// Reads where the next `limit` records are stored, and removes those packs (blocks of records) from the deletion
+    /// candidates. Returns `false` if no records are left.
     async fn scan_page(&mut self, store: &Store, limit: i64) -> Result<bool, Error> {
         let page = objects::packs_of_objects_after(store, &self.after, limit).await?;
         let Some((last, _)) = page.last() else { return Ok(false) };

@@ -24,7 +24,7 @@ pub use compact::CompactionRound;
 pub use damaged::DamagedPackSweep;
 pub use read::{Slots, next, of, quiet_for, readable};
 
-/// The maximum number of records per pack. Reading one record decrypts its whole pack.
+/// The maximum number of records per pack (a compressed, encrypted block). Reading one record decrypts its whole pack.
 const RECORDS_PER_PACK: usize = 256;
 /// The number of packs read or rewritten at once.
 const STEP: usize = 32;
@@ -33,7 +33,8 @@ const STEP: usize = 32;
 /// place.
 const EXCLUDED_DATASETS: [&str; 2] = ["asset-query", "asset-report"];
 
-/// Whether the latest version of such a record is kept.
+/// Returns whether the hub stores this event in full as its record's latest version. Deletions and financial asset datasets are
+/// not stored.
 pub fn keeps(event: &Event) -> bool {
     !event.is_deletion() && keeps_dataset(event.dataset_name())
 }
@@ -47,7 +48,8 @@ pub fn keeps_dataset(dataset: &str) -> bool {
 /// The duplicate may never arrive, so the key itself stays readable.
 pub const REDELIVERY_MARKER: &str = " once more";
 
-/// Returns the content key stored in `fence` without the [`REDELIVERY_MARKER`] suffix.
+/// Returns a record's content key, as stored in the deduplication table `fence`, without the [`REDELIVERY_MARKER`] suffix that
+/// forces a duplicate to be delivered again.
 pub fn strip_redelivery_marker(in_fence: &str) -> &str {
     in_fence.strip_suffix(REDELIVERY_MARKER).unwrap_or(in_fence)
 }
@@ -55,7 +57,7 @@ pub fn strip_redelivery_marker(in_fence: &str) -> &str {
 /// The location of a deleted record, or of one whose dataset is not stored here.
 pub const NOWHERE: PackLocation = PackLocation { pack: 0, slot: -1 };
 
-/// Writes packs. Each writer has its own lane id, so that pack numbers are unique.
+/// Writes packs (compressed, encrypted blocks of records). Each writer has its own `lane` id, so that pack numbers are unique.
 #[derive(Debug)]
 pub struct Packer {
     lane: u8,
@@ -67,13 +69,15 @@ impl Packer {
         Self { lane: lane.to_le_bytes()[0], last: 0 }
     }
 
-    /// Returns the next pack number. It increases with time, so packs are appended in order.
+    /// Returns a unique number for the next pack (block of stored records), made of the time in microseconds and this writer's
+    /// id. It increases with time, so packs are appended in order.
     fn number(&mut self) -> i64 {
         self.last = micros().max(self.last + 1);
         (self.last << 8) | i64::from(self.lane)
     }
 
-    /// Stores raw records in new packs and returns the location of each.
+    /// Stores serialised records in new packs (compressed, encrypted blocks), and returns the pack number and slot of each
+    /// record, in order.
     ///
     /// # Errors
     /// The database failed.
@@ -101,14 +105,14 @@ fn encrypt_pack(keys: &Keys, records: &[&[u8]]) -> Result<String, Error> {
     Ok(keys.seal(&Pack::of(records.iter().copied())?.compressed()?))
 }
 
-/// Decrypts a pack and returns its records in order.
+/// Decrypts and decompresses a stored block of records, and returns the serialised records in order.
 fn open_pack(keys: &Keys, body: &str) -> Result<Vec<Vec<u8>>, Error> {
     let records = |pack: Vec<u8>| Some(Pack::open(&pack)?.texts()?.into_iter().map(Vec::from).collect());
     keys.open(body).and_then(records).ok_or_else(db::sealed::decryption_error)
 }
 
-/// Logs a pack that cannot be decrypted, so that the caller can skip it. Returns the error instead if the pack may be
-/// encrypted with newer keys.
+/// Handles the decryption `error` of a pack (block of stored records). Logs it and returns `Ok` if the pack is damaged, so that
+/// the caller can skip it. Returns the error if another process may have encrypted the pack with newer keys.
 fn skip_damaged(processes: &[Process], keys: &Keys, pack: i64, error: Error) -> Result<(), Error> {
     if !process::is_damaged(processes, &process::digest_of(keys), (pack >> 8) / 1_000) {
         return Err(error);

@@ -11,7 +11,7 @@ use settings::keys::Keys;
 /// Records of a pack, each with its slot.
 pub type Slots = Vec<(i64, Event)>;
 
-/// Loads the latest versions of these objects, in storage order. Deleted objects have none.
+/// Loads the latest versions of the records with these ids, in storage order. Deleted records are omitted.
 ///
 /// # Errors
 /// The database failed.
@@ -19,7 +19,8 @@ pub async fn of(store: &Store, keys: &Keys, objects: &[String]) -> Result<Vec<Ev
     find(store, keys, objects, true).await
 }
 
-/// Like [`of`], but skips records in damaged or lost packs. For callers that report each missing record themselves.
+/// Loads the latest versions of the records with these ids like [`of`], but skips records whose stored block is damaged or lost
+/// instead of failing. For callers that report each missing record themselves.
 ///
 /// # Errors
 /// The database failed.
@@ -43,7 +44,8 @@ async fn find(store: &Store, keys: &Keys, objects: &[String], needs_all: bool) -
     Err(Error::Failed("the latest version of a record is not at the location that the `fence` table gives".to_owned()))
 }
 
-/// Reads the records at these locations. Also returns whether every pack existed.
+/// Reads the records at `locations`, which maps the number of each pack (compressed block) to slots in it. Also returns whether
+/// every pack existed. A damaged pack is an error if `needs_all`, and is skipped otherwise.
 async fn read(
     store: &Store,
     keys: &Keys,
@@ -69,8 +71,8 @@ async fn read(
     Ok((events, is_complete))
 }
 
-/// Returns the number and the still-current records of the first pack in `(after, last]`, or `None` if there is no such pack.
-/// A damaged pack has no record list.
+/// Reads the first pack (block of stored records) numbered in `(after, last]`. Returns its number and those of its records that
+/// are still the latest version, or `None` if there is no such pack. The inner `None` means that the pack is damaged.
 ///
 /// # Errors
 /// The database failed.
@@ -89,7 +91,8 @@ pub async fn next(store: &Store, keys: &Keys, after: i64, last: i64) -> Result<O
     Ok(Some((pack, Some(events.into_iter().filter(|(slot, _)| current.contains(slot)).collect()))))
 }
 
-/// Returns the time since any process last wrote a pack. Pack numbers contain their creation time.
+/// Returns the time since any process last wrote a pack (a block of latest record versions). Pack numbers contain their
+/// creation time.
 ///
 /// # Errors
 /// The database failed.

@@ -71,7 +71,7 @@ pub struct AlertDetail {
     pub evidence: String,
 }
 
-/// Loads one alert.
+/// Loads a supervision alert with its evidence and the number of actions taken on it, or `None` if the id is unknown.
 ///
 /// # Errors
 /// The database failed.
@@ -126,12 +126,13 @@ pub struct AlertTotals {
 }
 
 impl AlertFilter {
-    /// Creates a filter for the open alerts of a division.
+    /// Creates a filter for the open alerts of an administrative division, given as a code prefix.
     pub fn open(division: &str) -> Self {
         Self { state: "open".to_owned(), division: division.to_owned(), ..Self::default() }
     }
 
-    /// Returns the SQL condition and its parameters. `$1` is reserved for `{rows}`.
+    /// Returns this filter as an SQL condition with its parameters. `$1` is reserved for `{rows}`. Set `counts` for an
+    /// aggregate query.
     ///
     /// Counts and queries within one county use a range on the division, which has an index. Larger listings follow the index
     /// of their sort order and test the division row by row.
@@ -197,7 +198,7 @@ impl AlertFilter {
         Ok(store.read(&sql, &args).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
     }
 
-    /// Counts the alerts due on or before `day`.
+    /// Counts the matching alerts whose handling deadline is on or before `day` (an ISO date).
     ///
     /// # Errors
     /// The database failed.
@@ -222,7 +223,8 @@ pub enum AlertOrder<'a> {
 type ColumnValues<'a> = (SortColumn, &'a [&'a str], usize);
 
 impl AlertFilter {
-    /// Returns the alerts at the positions `range` of the sorted list. `descending` sorts descending.
+    /// Returns the matching alerts at the zero-based positions `range` of the list sorted by `order`, which is reversed if
+    /// `descending`.
     ///
     /// # Errors
     /// The database failed.
@@ -240,7 +242,8 @@ impl AlertFilter {
         }
     }
 
-    /// Reads a range of rows in an order that an index supports.
+    /// Reads the matching alerts at the positions `range`, sorted by the indexed columns `by`. `of` optionally restricts one
+    /// column to some values.
     async fn read(
         &self,
         store: &Store,
@@ -293,8 +296,9 @@ impl AlertFilter {
         (format!("SELECT {COLUMNS} FROM alert WHERE {condition} ORDER BY {order} LIMIT {limit} OFFSET {offset}"), args)
     }
 
-    /// Reads a page sorted by a column's values. Values that lie entirely on the page are read together, and the partial
-    /// first and last values separately.
+    /// Reads the alerts at the positions `range` of the list sorted by `column`. `names` gives that column's values in sort
+    /// order, with their alert counts. Values that lie entirely on the page are read together, and the partial first and last
+    /// values separately.
     async fn by_names(
         &self,
         store: &Store,
@@ -407,7 +411,8 @@ pub async fn tasks(store: &Store, ids: &[String]) -> Result<Vec<AlertTask>, Erro
     Ok(store.read(&sql, &[ids]).await?.iter().map(AlertTask::of).collect())
 }
 
-/// Returns SQL for the distinct rules that have alerts in a state, using one index lookup per rule (a loose index scan).
+/// Returns SQL for the distinct rules of the alerts that meet the SQL condition `state`, using one index lookup per rule (a
+/// loose index scan).
 fn rules(state: &str) -> String {
     format!(
         "WITH RECURSIVE had (rule) AS (SELECT MIN(alert.rule) FROM alert WHERE {state} UNION ALL \
@@ -416,8 +421,8 @@ fn rules(state: &str) -> String {
     )
 }
 
-/// Like `rules`, for the distinct divisions under the matched prefixes. With a range join, PostgreSQL would read all alerts
-/// once per prefix.
+/// Returns SQL for the distinct divisions, within the code ranges in `{rows}`, of the alerts that meet the SQL condition
+/// `state`. Uses a loose index scan, because with a range join PostgreSQL would read all alerts once per range.
 fn divisions(state: &str) -> String {
     let first = format!("(SELECT MIN(alert.division) FROM alert WHERE {state} AND alert.division");
     format!(
@@ -428,8 +433,8 @@ fn divisions(state: &str) -> String {
 }
 
 impl SearchMatches {
-    /// Restricts the matched prefixes to a division, or for a township to its county, from which alerts are delegated. Each
-    /// division with alerts costs an index lookup, whether or not the list may show it.
+    /// Returns a copy whose division code prefixes are restricted to `division`, or for a township to its county, from which
+    /// alerts are delegated. Each division with alerts costs an index lookup, whether or not the list may show it.
     fn within(&self, division: &str) -> Self {
         let scope = division.get(.."220101".len()).unwrap_or(division);
         let shared = self.divisions.iter().filter(|prefix| prefix.starts_with(scope) || scope.starts_with(prefix.as_str()));
@@ -437,7 +442,8 @@ impl SearchMatches {
         Self { divisions, ..self.clone() }
     }
 
-    /// Returns all matched values as rows, each tagged with its field name.
+    /// Returns the matched rules, severities and officers as JSON rows `[field, value]`, and the division prefixes as
+    /// `["division", first code, last code]`.
     fn rows(&self) -> Vec<Value> {
         let texts = [("rule", &self.rules), ("severity", &self.severities), ("officer", &self.officers)];
         let texts = texts.into_iter().flat_map(|(name, values)| values.iter().map(move |value| json!([name, value])));
@@ -448,14 +454,15 @@ impl SearchMatches {
         texts.chain(ranges).collect()
     }
 
-    /// Returns the first and last date that have the prefix `due`.
+    /// Returns the lower and upper bound of the ISO dates that start with the prefix `due`, or `None` if the prefix is empty or
+    /// too long.
     fn days(&self) -> Option<[String; 2]> {
         let rest = |whole: &str| whole.get(self.due.len()..).map(|rest| format!("{}{rest}", self.due));
         (!self.due.is_empty()).then(|| Some([rest("0000-00-00")?, rest("9999-99-99")?])).flatten()
     }
 
-    /// Returns one subquery per matched field. `state` is the state part of `condition`. `by_rule` steers the planner to the
-    /// index on rule and severity.
+    /// Returns one SQL subquery for alert ids per field that the search term matched. `condition` is the filter's SQL, and
+    /// `state` is its part on the alert state. `by_rule` steers the planner to the index on rule and severity.
     fn subqueries(&self, condition: &str, state: &str, by_rule: bool) -> Vec<String> {
         let select = |is: &str| {
             format!("SELECT id FROM (SELECT alert.id AS id FROM alert WHERE {condition} AND {is} LIMIT {MAX_RESULTS}) AS found")
@@ -476,7 +483,7 @@ impl SearchMatches {
         named.chain(self.day_or_money()).map(|is| select(&is)).collect()
     }
 
-    /// Returns the conditions on due date and amount.
+    /// Returns the SQL conditions for the due date prefix and the amount range that the search term matched, if any.
     fn day_or_money(&self) -> Vec<String> {
         // The dates are inlined in the SQL, so accept only digits and hyphens.
         let plain = |day: &String| day.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-');

@@ -9,7 +9,8 @@ use db::{Arg, Backend, Error, Row, Rows, Store, Tx};
 use model::clock;
 use settings::keys::Keys;
 
-/// The rule-relevant fields and links of one source object, before they are stored.
+/// A supervision fact before it is stored: the fields of one record that the fraud rules read, and its links to persons,
+/// households, cases and accounts.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Fact {
     pub object_id: String,
@@ -28,7 +29,7 @@ pub struct Fact {
     pub links: Vec<(&'static str, String)>,
     /// For an account number with hyphens: its hashes with and without them.
     pub spelling: Option<(String, String)>,
-    /// Whether the object had no earlier version when it was looked up, and so no row or links. If it has one by now, the
+    /// Whether the record had no earlier version when it was looked up, and so no row or links. If it has one by now, the
     /// transaction fails with [`Error::Conflict`].
     pub is_first: bool,
 }
@@ -41,7 +42,7 @@ const OR_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET event_id = exclud
 const ADD_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 \
      FROM {rows} WHERE value ->> 1 <> ''";
 const OR_UPDATE_LINKS: &str = "ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
-/// Marks links that an object no longer has as gone. They are kept, because a person it once named is still affected.
+/// Marks the links that a record no longer has as gone. They are kept, because a person it once named is still affected.
 const MARK_LINKS_GONE: &str = "UPDATE fact_link SET gone = 1 WHERE gone = 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) \
      AND object_id || '/' || kind || '/' || value NOT IN \
      (SELECT (value ->> 0) || '/' || (value ->> 1) || '/' || (value ->> 2) FROM {rows})";
@@ -54,8 +55,8 @@ const LINKED_TO_PERSONS: &str = "SELECT l.object_id FROM (SELECT value ->> 0 AS 
 /// On PostgreSQL, all transactions lock facts in the byte order of their ids, to avoid deadlocks.
 const LOCK_IN_ORDER: &str = r#"ORDER BY object_id COLLATE "C" FOR NO KEY UPDATE"#;
 
-/// Locks the facts whose ids are in the first column, before statements that would lock them in another order. Does nothing
-/// on SQLite.
+/// Locks, in id order, the supervision facts (record values that the fraud rules read) whose record ids are in the first column
+/// of `objects`. Call it before statements that would lock them in another order. Does nothing on SQLite.
 ///
 /// # Errors
 /// The database failed.
@@ -67,8 +68,8 @@ pub async fn lock_objects(tx: &mut Tx, objects: Rows) -> Result<(), Error> {
         .await
 }
 
-/// Locks all facts linked to these persons. A caller that changes them in several steps must lock all of them first, or the
-/// overall lock order is lost.
+/// Locks all supervision facts (record values that the fraud rules read) that mention these persons. A caller that changes the
+/// facts in several steps must lock all of them first, or the overall lock order is lost. Does nothing on SQLite.
 ///
 /// # Errors
 /// The database failed.
@@ -86,21 +87,24 @@ pub struct CurrentBody {
     pub at: i64,
 }
 
-/// Loads the current content of one fact, unless it is deleted.
+/// Loads the encrypted values that the supervision rules read for one record. Returns `None` if the record is unknown or
+/// deleted.
 pub async fn current_body(store: &Store, object_id: &str) -> Result<Option<CurrentBody>, Error> {
     let sql = "SELECT body, sequence, at FROM fact WHERE object_id = $1 AND deleted = 0";
     let rows = store.read(sql, &[object_id.into()]).await?;
     Ok(rows.first().map(|row| CurrentBody { encrypted_body: row.text(0), sequence: row.int(1), at: row.int(2) }))
 }
 
-/// Returns the IDs of a dataset's objects that are linked to a case. `case` is the keyed hash of its number.
+/// Returns the ids of a dataset's records that currently refer to an assistance case. `case` is the keyed hash of the case
+/// number.
 pub async fn objects_in_case(store: &Store, case: &str, dataset: &str) -> Result<Vec<String>, Error> {
     let sql = "SELECT f.object_id FROM fact_link k JOIN fact f ON f.object_id = k.object_id WHERE k.kind = 'case' AND k.value = $1 \
                AND k.gone = 0 AND f.dataset = $2";
     Ok(store.read(sql, &[case.into(), dataset.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Marks all facts linked to these persons, under any of their keys, for re-evaluation by the rules.
+/// Marks all records that mention these persons, under their current or former person keys, for re-evaluation by the
+/// supervision rules.
 ///
 /// # Errors
 /// The database failed.
@@ -120,41 +124,46 @@ fn fact_rows(keys: &Keys, facts: &[&Fact]) -> Arg {
     }))
 }
 
-/// Builds `(object, kind, value)` rows. An object without links gets an empty row, so that its old links are marked as gone.
+/// Builds a `(record id, kind, value)` row for each link from a record to a person, household, case, certificate or account. A
+/// record without links gets a row with empty kind and value, so that its old links are marked as gone.
 fn link_rows(facts: &[&Fact]) -> Arg {
     let links = facts.iter().flat_map(|fact| fact.links.iter().map(|(kind, value)| (&fact.object_id, *kind, value.as_str())));
     Arg::rows(links.chain(facts.iter().filter(|fact| fact.links.is_empty()).map(|fact| (&fact.object_id, "", ""))))
 }
 
-/// Stores the hashes of account numbers with and without hyphens.
+/// Stores pairs of bank account hashes, of the number with and without its hyphens, so that both forms match. Existing pairs
+/// are skipped.
 pub(crate) async fn add_spellings(tx: &mut Tx, spellings: BTreeSet<&(String, String)>) -> Result<(), Error> {
     let sql =
         "INSERT INTO fact_account (written, bare) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
     tx.put(sql, [Arg::rows(spellings)]).await
 }
 
-/// Inserts the facts of objects that have none, with their links.
+/// Inserts the first supervision facts (values that the fraud rules read) of records, with their links to persons, cases and
+/// accounts, and marks them for evaluation as of `at`.
 pub(crate) async fn insert_facts(tx: &mut Tx, keys: &Keys, facts: &[&Fact], at: i64) -> Result<(), Error> {
     tx.put(ADD, [fact_rows(keys, facts), at.into()]).await?;
     tx.put(ADD_LINKS, [link_rows(facts)]).await
 }
 
-/// Inserts or replaces facts and their links.
+/// Inserts or replaces supervision facts (record values that the fraud rules read) and marks them for evaluation as of `at`.
+/// Links to persons, cases or accounts that a record no longer has are kept as gone.
 pub(crate) async fn upsert_facts(tx: &mut Tx, keys: &Keys, facts: &[&Fact], at: i64) -> Result<(), Error> {
     tx.put(format!("{ADD} {OR_UPDATE}"), [fact_rows(keys, facts), at.into()]).await?;
     tx.put(MARK_LINKS_GONE, [link_rows(facts)]).await?;
     tx.put(format!("{ADD_LINKS} {OR_UPDATE_LINKS}"), [link_rows(facts)]).await
 }
 
-/// Inserts, as gone, the links of versions that were superseded within their batch. An account that an allowance had for some
-/// months did receive payments.
+/// Stores, as former links, the persons, cases and accounts of record versions that were superseded within their batch. An
+/// account that an allowance had for some months did receive payments.
 pub(crate) async fn add_superseded_links(tx: &mut Tx, facts: &[&Fact]) -> Result<(), Error> {
     let sql = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 1 \
      FROM {rows} WHERE value ->> 1 <> '' ON CONFLICT DO NOTHING";
     tx.put(sql, [link_rows(facts)]).await
 }
 
-/// Marks facts as deleted and due. `days` maps each object id to the day of its delete.
+/// Marks the supervision facts of records as deleted, and for re-evaluation by the rules as of `at`. `days` maps each record id
+/// to the date of its deletion. An earlier deletion keeps its date.
 pub(crate) async fn mark_deleted(tx: &mut Tx, days: &BTreeMap<&str, &str>, at: i64) -> Result<(), Error> {
     let sql = "UPDATE fact SET deleted = 1, due = $2, deleted_on = CASE WHEN deleted = 0 THEN value ->> 1 ELSE deleted_on END \
                    FROM {rows} WHERE fact.object_id = value ->> 0";
@@ -171,7 +180,8 @@ pub(crate) struct StoredVersion {
     pub is_deleted: bool,
 }
 
-/// Returns the stored facts of these objects.
+/// Returns the stored supervision facts (values that the fraud rules read) of the records with these ids, including deleted
+/// ones.
 pub(crate) async fn stored_versions(tx: &mut Tx, objects: &BTreeSet<&String>) -> Result<Vec<StoredVersion>, Error> {
     let sql = "SELECT object_id, body, division, at, deleted FROM fact WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
     let version = |row: &Row| StoredVersion {
@@ -184,14 +194,15 @@ pub(crate) async fn stored_versions(tx: &mut Tx, objects: &BTreeSet<&String>) ->
     Ok(tx.read(sql, &[Arg::rows(objects)]).await?.iter().map(version).collect())
 }
 
-/// A link of a fact.
+/// A link from a record to a person, household, case, certificate or account.
 pub(crate) struct StoredLink {
     pub object_id: String,
     pub kind: String,
     pub value: String,
 }
 
-/// Returns the current links of these objects, with persons resolved to their current keys.
+/// Returns the persons, households, cases, certificates and accounts that the records with these ids currently refer to. The
+/// key of a merged person is replaced with the current key.
 pub(crate) async fn current_links(tx: &mut Tx, objects: &BTreeSet<&String>) -> Result<Vec<StoredLink>, Error> {
     let sql = "SELECT l.object_id, l.kind, COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g \
      CROSS JOIN fact_link l LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.gone = 0";
@@ -199,7 +210,8 @@ pub(crate) async fn current_links(tx: &mut Tx, objects: &BTreeSet<&String>) -> R
     Ok(rows.iter().map(|row| StoredLink { object_id: row.text(0), kind: row.text(1), value: row.text(2) }).collect())
 }
 
-/// Returns the object IDs of a county's assistance records. Ended records are included, because their status is encrypted.
+/// Returns the ids of the assistance case and welfare entitlement records of a county, given as a six-digit code. Ended records
+/// are included, because their status is encrypted.
 ///
 /// # Errors
 /// The database failed.
@@ -216,7 +228,8 @@ pub struct InstitutionFact {
     pub encrypted_body: String,
 }
 
-/// Lists the facts about all institutions, ordered by code and then by sequence.
+/// Lists the encrypted supervision data, such as contract periods, of all institution records that are not deleted, ordered by
+/// institution code and then by version number.
 ///
 /// # Errors
 /// The database failed.
@@ -225,7 +238,8 @@ pub async fn institution_facts(store: &Store) -> Result<Vec<InstitutionFact>, Er
     Ok(store.read(sql, &[]).await?.iter().map(|row| InstitutionFact { code: row.text(0), encrypted_body: row.text(1) }).collect())
 }
 
-/// Returns the encrypted facts about an institution whose storage time and sequence are both after `at`, newest first.
+/// Returns the encrypted supervision data of an institution's records whose storage time and version number (`sequence`) are
+/// both after `at` (Unix milliseconds), newest first.
 ///
 /// # Errors
 /// The database failed.
@@ -235,7 +249,8 @@ pub async fn institution_bodies_after(store: &Store, institution: &str, at: i64)
     Ok(store.read(sql, &[institution.into(), at.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the time since which the longest-waiting fact has been due for supervision.
+/// Returns the earliest time (Unix milliseconds) at which a record was marked for evaluation by the supervision rules, or
+/// `None` if no record is waiting.
 ///
 /// # Errors
 /// The database failed.
@@ -247,7 +262,8 @@ fn object_and_due(row: &Row) -> (String, i64) {
     (row.text(0), row.int(1))
 }
 
-/// Returns the object IDs and due times of the `limit` facts that have been due longest.
+/// Returns the `limit` records that have waited longest for evaluation by the supervision rules, each as its id and the time at
+/// which it was marked (Unix milliseconds).
 ///
 /// # Errors
 /// The database failed.
@@ -256,7 +272,8 @@ pub async fn longest_due(store: &Store, limit: i64) -> Result<Vec<(String, i64)>
     Ok(store.read(sql, &[limit.into()]).await?.iter().map(object_and_due).collect())
 }
 
-/// Returns the object IDs and due times of up to `limit` due facts that name the same persons as `objects`.
+/// Returns up to `limit` records that await evaluation by the supervision rules and mention the same persons as the records
+/// `objects`, each as its id and the time at which it was marked.
 ///
 /// # Errors
 /// The database failed.
@@ -268,7 +285,8 @@ pub async fn due_of_same_persons(store: &Store, objects: Rows, limit: i64) -> Re
     Ok(store.read(sql, &[objects.into(), limit.into()]).await?.iter().map(object_and_due).collect())
 }
 
-/// Returns the object IDs and due times of the due facts among `objects`.
+/// Returns those of the records `objects` that await evaluation by the supervision rules, each as its id and the time at which
+/// it was marked.
 ///
 /// # Errors
 /// The database failed.
@@ -278,7 +296,7 @@ pub async fn due_among(store: &Store, objects: Rows) -> Result<Vec<(String, i64)
     Ok(store.read(sql, &[objects.into()]).await?.iter().map(object_and_due).collect())
 }
 
-/// Makes the facts of these objects due now. The caller must have locked them.
+/// Marks the records with these ids for re-evaluation by the supervision rules. The caller must have locked their `fact` rows.
 ///
 /// # Errors
 /// The database failed.
@@ -291,16 +309,16 @@ pub async fn make_objects_due(tx: &mut Tx, objects: &[String]) -> Result<(), Err
 /// A fact that the supervision rules have evaluated.
 pub struct EvaluatedFact {
     pub object_id: String,
-    /// The due time that was read before the evaluation.
+    /// When the record was marked for evaluation, as read before the rules ran.
     pub was_due: i64,
-    /// The new due time, or 0 if the fact is done.
+    /// The new time at which it counts as marked for evaluation, or 0 if no further evaluation is needed.
     pub due: i64,
 }
 
-/// Marks facts as evaluated and returns their number. A fact that changed in the meantime has a different due time and stays
-/// due.
+/// Marks records as evaluated by the supervision rules, and returns how many were marked. A record that changed in the meantime
+/// still awaits evaluation.
 ///
-/// On PostgreSQL, also skips facts that a router is changing. The router locks facts in a different order and alerts after
+/// On PostgreSQL, also skips records that a router is changing. The router locks facts in a different order and alerts after
 /// them, so waiting would deadlock.
 ///
 /// # Errors
@@ -314,7 +332,8 @@ pub async fn mark_evaluated(tx: &mut Tx, facts: &[EvaluatedFact]) -> Result<u64,
     tx.execute(&format!("{sql}{skip_locked}"), &[rows]).await
 }
 
-/// Returns the objects among `objects` that name no person.
+/// Returns those of the record ids `objects` whose supervision fact (the values that the fraud rules read) currently mentions
+/// no person.
 ///
 /// # Errors
 /// The database failed.
@@ -324,7 +343,8 @@ pub async fn objects_without_persons(store: &Store, objects: &[String]) -> Resul
     Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns up to `limit` objects that name no person, in order, starting after the object ID `after`.
+/// Returns, in order, up to `limit` record ids after `after` whose supervision fact (the values that the fraud rules read)
+/// currently mentions no person.
 ///
 /// # Errors
 /// The database failed.
@@ -335,7 +355,7 @@ pub async fn objects_without_persons_after(store: &Store, after: &str, limit: i6
     Ok(store.read(sql, &[after.into(), limit.into()]).await?.iter().map(|row| row.text(1)).collect())
 }
 
-/// A fact as the supervision rules need it.
+/// A record's stored values and evaluation state, as the supervision rules need them.
 pub struct SupervisedFact {
     pub object_id: String,
     pub dataset: String,
@@ -353,7 +373,7 @@ pub struct SupervisedFact {
     pub deleted_on: String,
 }
 
-/// Loads and decrypts the facts of these objects, ordered by object ID.
+/// Loads and decrypts the supervision facts (values that the fraud rules read) of the records with these ids, ordered by id.
 ///
 /// # Errors
 /// The database failed.
@@ -376,18 +396,19 @@ pub async fn facts_to_supervise(store: &Store, keys: &Keys, objects: &BTreeSet<&
     Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(fact).collect())
 }
 
-/// An object's link to a household, case, account or certificate. Links sort by their fields, in this order.
+/// A record's link to a household, case, account or certificate. Links sort by their fields, in this order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectLink {
     pub object_id: String,
     pub kind: String,
     pub value: String,
-    /// True if the object no longer states the link.
+    /// True if the record no longer states the link.
     pub is_former: bool,
 }
 
-/// Loads the links of these objects, except links to persons. An account has its bare number. An allowance's former accounts
-/// are always included, and other former links only with `with_former`.
+/// Loads the households, cases, certificates and bank accounts that the records `objects` refer to. An account is identified by
+/// the hash of its number without hyphens. An allowance's former accounts are always included, and other former links only with
+/// `with_former`.
 ///
 /// # Errors
 /// The database failed.
@@ -400,14 +421,15 @@ pub async fn links_of_objects(store: &Store, objects: Rows, with_former: bool) -
     Ok(store.read(sql, &[objects.into(), i64::from(with_former).into()]).await?.iter().map(link).collect())
 }
 
-/// An object that has a requested link.
+/// A record that refers to a requested household, case, account or certificate.
 pub struct LinkedObject {
     pub kind: String,
     pub value: String,
     pub object_id: String,
 }
 
-/// Loads the objects that have these links, each a kind and a value. An allowance is also found by its former accounts.
+/// Finds the records that currently refer to any of these households, cases, accounts or certificates, each given as `(kind,
+/// value)`. An allowance is also found by its former accounts.
 ///
 /// # Errors
 /// The database failed.
@@ -425,7 +447,7 @@ pub struct AccountSpelling {
     pub bare: String,
 }
 
-/// Loads the hyphenated spellings of these bare account hashes.
+/// Takes hashes of bank account numbers without hyphens, and loads the hashes of the hyphenated forms that were seen for them.
 ///
 /// # Errors
 /// The database failed.
@@ -464,7 +486,8 @@ pub struct Alert {
     pub reason: String,
 }
 
-/// Upserts distinct alerts, each with the due date that applies if it is new, reopened or of another severity.
+/// Upserts supervision alerts with distinct ids, raised at `at` (Unix milliseconds). Each is paired with the handling deadline
+/// that applies if it is new, reopened or of another severity.
 pub(crate) async fn upsert_alerts(tx: &mut Tx, alerts: &[(&Alert, String)], at: i64) -> Result<(), Error> {
     let rows: Vec<Value> = alerts
         .iter()
@@ -527,8 +550,8 @@ pub async fn mark_alerts_gone(tx: &mut Tx, ids: &[String]) -> Result<(), Error> 
 /// The rule id of the router's alert for a record whose ID number does not lead to its person.
 pub const NUMBER_NOT_USED: &str = "number-not-used";
 
-/// Marks these objects' `number-not-used` alerts as `gone` if the latest version did not raise them, or if the person now has
-/// a valid ID number.
+/// Marks the open `number-not-used` alerts (a resident ID number does not identify its person) of the records `objects` as
+/// `gone`, if the record's latest version did not raise them or the person now has a valid ID number.
 ///
 /// # Errors
 /// The database failed.
@@ -583,7 +606,7 @@ pub async fn evidence_of_alert(tx: &mut Tx, id: &str) -> Result<Option<String>, 
     Ok(tx.read("SELECT evidence FROM alert WHERE id = $1", &[id.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// An open or closed alert on an object.
+/// An open or closed alert on a record.
 pub struct ObjectAlert {
     pub id: String,
     pub rule: String,
@@ -591,7 +614,7 @@ pub struct ObjectAlert {
     pub is_open: bool,
 }
 
-/// Loads the open and closed alerts on these objects.
+/// Loads the supervision alerts in state `open` or `closed` on the records with these ids.
 ///
 /// # Errors
 /// The database failed.
@@ -697,7 +720,7 @@ pub struct AlertAct {
     pub encrypted_note: String,
 }
 
-/// Lists the actions taken on an alert, oldest first.
+/// Lists the actions that were taken on a supervision alert, each with its officer and encrypted note, oldest first.
 ///
 /// # Errors
 /// The database failed.
@@ -736,7 +759,7 @@ pub async fn append_act_to_alerts(
     Ok(())
 }
 
-/// An alert of format 1 that has no due date.
+/// An alert from database format 1, which has no due date.
 pub struct UndatedAlert {
     pub id: String,
     pub severity: String,
@@ -769,8 +792,8 @@ pub async fn set_due_dates(store: &Store, dates: &[(&str, String)]) -> Result<()
     Ok(())
 }
 
-/// Marks closed alerts that have a new cause as `gone`, so that [`file`](crate::facts::alert::file) reopens them with a new due date. Records this in
-/// their history.
+/// Marks those of the alerts `ids` that are closed as `gone`, so that [`file`](crate::facts::alert::file) reopens them with a
+/// new due date. Adds a `new-cause` entry to the history of each.
 ///
 /// # Errors
 /// The database failed.
@@ -859,8 +882,8 @@ pub async fn alert_counts(store: &Store) -> Result<Vec<AlertCount>, Error> {
         .collect())
 }
 
-/// Counts the open alerts per rule, including 0 for rules that had alerts before. Uses a skip scan, so finished alerts are
-/// not read.
+/// Counts the open supervision alerts per rule, including 0 for rules that have only finished alerts. Uses a skip scan, so
+/// finished alerts are not read.
 ///
 /// # Errors
 /// The database failed.
@@ -883,7 +906,8 @@ pub async fn open_alerts_by_division(store: &Store) -> Result<BTreeMap<String, i
     Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Counts the assistance records of each system. The condition must match the index `fact_aid`, all of which is scanned.
+/// Counts the assistance case and welfare entitlement records of each source system, excluding deleted ones. The condition must
+/// match the index `fact_aid`, all of which is scanned.
 pub async fn assistance_counts_by_system(store: &Store) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT system, COUNT(*) FROM fact \
                WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0 GROUP BY system ORDER BY system";
@@ -891,7 +915,7 @@ pub async fn assistance_counts_by_system(store: &Store) -> Result<Vec<(String, i
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// One version of an object.
+/// One version of a record.
 pub struct ObjectVersion {
     pub object_id: String,
     pub event_id: String,
@@ -904,14 +928,14 @@ impl ObjectVersion {
     }
 }
 
-/// One version of a fact's object.
+/// One version of a record that the supervision rules read, with its dataset and source key.
 pub struct FactVersion {
     pub version: ObjectVersion,
     pub dataset: String,
     pub subject: String,
 }
 
-/// A fact's object and system, and the ID of an object that belongs to it.
+/// A record's id and source system, and the id of another record that belongs to it.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct RelatedObject<'a> {
     pub object_id: &'a str,
@@ -961,7 +985,8 @@ pub struct AlertMove<'a> {
     pub to: &'a str,
 }
 
-/// Returns all versions of the facts that refer to one of the given person keys.
+/// Returns the current and earlier versions of every supervised record (one that the fraud rules read) that mentions or once
+/// mentioned one of these person keys.
 ///
 /// # Errors
 /// The database failed.
@@ -979,7 +1004,8 @@ pub async fn fact_versions_of_persons(tx: &mut Tx, keys: Rows) -> Result<Vec<Fac
         .collect())
 }
 
-/// Returns all versions of the related objects, each labelled with the object ID and system of its fact.
+/// Returns the current and earlier event ids of each `related_id` record, each labelled with the `object_id` and `system` of
+/// the record that it belongs to.
 ///
 /// # Errors
 /// The database failed.
@@ -990,7 +1016,8 @@ pub async fn related_versions(tx: &mut Tx, related: &[RelatedObject<'_>]) -> Res
     Ok(tx.read(sql, &[related]).await?.iter().map(ObjectVersion::of).collect())
 }
 
-/// Returns the households and cases of the facts that refer to one of the given person keys.
+/// Returns the current households and cases of every supervised record (one that the fraud rules read) that mentions or once
+/// mentioned one of these person keys.
 ///
 /// # Errors
 /// The database failed.
@@ -1002,7 +1029,8 @@ pub async fn fact_ties_of_persons(tx: &mut Tx, keys: Rows) -> Result<Vec<FactTie
     Ok(rows.iter().map(|row| FactTie { object_id: row.text(0), group: row.text(1), at: row.int(2) }).collect())
 }
 
-/// Returns the facts that are currently linked to the given person keys.
+/// Returns the supervised records (those that the fraud rules read) that currently mention one of these person keys, with the
+/// encrypted body for households.
 ///
 /// # Errors
 /// The database failed.
@@ -1020,7 +1048,8 @@ pub async fn facts_of_persons(tx: &mut Tx, keys: Rows) -> Result<Vec<LinkedFact>
     Ok(tx.read(sql, &[keys.into()]).await?.iter().map(fact).collect())
 }
 
-/// Replaces the bodies of facts that are still at the given version.
+/// Replaces the encrypted values that the supervision rules read for these records. Skips a record whose stored version is no
+/// longer `event_id`.
 ///
 /// # Errors
 /// The database failed.
@@ -1033,7 +1062,8 @@ pub async fn replace_fact_bodies(tx: &mut Tx, bodies: &[NewBody<'_>]) -> Result<
     tx.execute(sql, &[rows]).await.map(drop)
 }
 
-/// Links facts to persons, or with `is_gone` marks these links as ended.
+/// Stores that these records mention these persons, for the supervision rules. With `is_gone`, stores instead that they no
+/// longer do.
 ///
 /// # Errors
 /// The database failed.
@@ -1047,7 +1077,7 @@ pub async fn set_person_links(tx: &mut Tx, links: &[PersonLink<'_>], is_gone: bo
     tx.execute(sql, &[rows, i64::from(is_gone).into()]).await.map(drop)
 }
 
-/// Moves the alerts on facts to other persons.
+/// Changes the person key of each record's supervision alerts from `from` to `to`.
 ///
 /// # Errors
 /// The database failed.
@@ -1068,7 +1098,7 @@ pub struct DelegatedAlerts {
     pub count: i64,
 }
 
-/// Counts the open alerts that are delegated to a township.
+/// Counts the open supervision alerts that are delegated to a township, by division and township.
 ///
 /// # Errors
 /// The database failed.
@@ -1089,7 +1119,8 @@ pub struct AlertOrigin {
     pub at: i64,
 }
 
-/// Loads the record that raised an alert.
+/// Loads the ids, dataset and source system of the record that raised an alert, with the alert's evidence. Returns `None` if
+/// the alert is unknown.
 ///
 /// # Errors
 /// The database failed.
@@ -1113,7 +1144,8 @@ pub struct AlertDivisions {
     pub delegated_to: String,
 }
 
-/// Loads the divisions that may see an alert.
+/// Loads the administrative divisions that may see an alert: its own, and the township to which it was delegated. Returns
+/// `None` if the alert is unknown.
 ///
 /// # Errors
 /// The database failed.
@@ -1123,7 +1155,8 @@ pub async fn alert_divisions(store: &Store, id: &str) -> Result<Option<AlertDivi
     Ok(rows.first().map(|row| AlertDivisions { id: row.text(0), division: row.text(1), delegated_to: row.text(2) }))
 }
 
-/// Counts the alerts raised since `since` in a division, by day since 1970 in China time. An empty `division` means all.
+/// Counts the alerts raised since `since` (Unix milliseconds) under a division code prefix, keyed by days since 1970 in China
+/// time. An empty `division` means all.
 ///
 /// # Errors
 /// The database failed.
@@ -1147,7 +1180,8 @@ pub struct EvidenceFact {
     pub deleted_on: String,
 }
 
-/// Loads the facts of the objects, including deleted ones.
+/// Loads the supervision facts (values that the fraud rules read) of the records with these ids, including deleted ones, as
+/// evidence for an alert.
 ///
 /// # Errors
 /// The database failed.
@@ -1180,7 +1214,8 @@ pub struct CaseFact {
     pub subject: String,
 }
 
-/// Returns the oldest `limit` facts that are linked to a hashed case number.
+/// Returns the oldest `limit` supervised records that refer or once referred to an assistance case. `case` is the keyed hash of
+/// the case number.
 ///
 /// # Errors
 /// The database failed.
@@ -1212,8 +1247,8 @@ pub struct CitizenFact {
     pub division: String,
 }
 
-/// Loads up to `limit` current facts of the persons, taking the newest of each dataset in rotation. `person_keys` is a JSON
-/// array of one-element arrays.
+/// Loads up to `limit` supervision facts (record values that the fraud rules read) that currently mention these persons, taking
+/// the newest of each dataset in rotation. `person_keys` is a JSON array of one-element arrays.
 ///
 /// # Errors
 /// The database failed.
@@ -1238,7 +1273,8 @@ pub async fn newest_facts_of_persons(store: &Store, person_keys: &str, limit: i6
         .collect())
 }
 
-/// Returns the encrypted content of an object's fact, if it comes from this event.
+/// Returns the encrypted values that the supervision rules read for a record, or `None` unless their stored version comes from
+/// the event `event_id`.
 ///
 /// # Errors
 /// The database failed.

@@ -13,7 +13,7 @@ use model::event::{Event, EventId};
 /// The SQL condition for a `fence` row whose latest version is known only by its hash or is in a damaged pack.
 pub const WITHOUT_BODY: &str = "(pack = 0 OR pack IN (SELECT pack FROM latest WHERE records = 0))";
 
-/// The location of a record's latest version: a pack and a slot in it.
+/// The location of a record's latest version: a pack (a compressed, encrypted block of records) and a slot in it.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PackLocation {
     /// The pack number, or 0 if the version is not stored.
@@ -43,13 +43,13 @@ const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state
      CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT) \
      FROM {rows} WHERE true";
 
-/// The upsert clause for existing objects. It is omitted for first versions, because PostgreSQL would look up each one again.
+/// The upsert clause for existing records. It is omitted for first versions, because PostgreSQL would look up each one again.
 const ON_CONFLICT_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence = excluded.sequence, said = excluded.said, \
      event_id = excluded.event_id, pack = excluded.pack, slot = excluded.slot, county = excluded.county, turn = excluded.turn, \
      state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END \
      WHERE excluded.sequence >= fence.sequence";
 
-/// A version that becomes the latest of its object.
+/// A version that becomes the latest of its record.
 pub struct NewVersion<'a> {
     pub object: &'a str,
     pub event: &'a Event,
@@ -58,11 +58,11 @@ pub struct NewVersion<'a> {
     pub location: PackLocation,
     /// The ordinal among the dead letters of its key, or 0.
     pub ordinal: i64,
-    /// Whether the object already has a version. If this is wrongly false, the transaction fails with a conflict.
+    /// Whether the record already has a version. If this is wrongly false, the transaction fails with a conflict.
     pub is_update: bool,
 }
 
-/// The new latest versions of a batch. Add at most one for each object, in the order of the object ids.
+/// The new latest versions of a batch. Add at most one for each record, in the order of the record ids.
 #[derive(Default)]
 pub struct NewVersions {
     first: Rows,
@@ -83,7 +83,8 @@ impl NewVersions {
         ));
     }
 
-    /// Stores the versions. An update is ignored if the stored version has a higher sequence.
+    /// Writes these versions to the deduplication table as the latest of their records. An update is ignored if the stored
+    /// version has a higher version number (`sequence`).
     pub async fn store(self, tx: &mut Tx) -> Result<(), Error> {
         for (rows, or_else) in
             [(self.first, ""), (self.later, ON_CONFLICT_UPDATE)].into_iter().filter(|(rows, _)| !rows.is_empty())
@@ -94,7 +95,7 @@ impl NewVersions {
     }
 }
 
-/// A duplicate of an object's latest version that has a higher sequence.
+/// A duplicate of a record's latest version that has a higher version number (`sequence`).
 pub struct LaterDuplicate<'a> {
     pub object: &'a str,
     pub event: &'a Event,
@@ -102,7 +103,8 @@ pub struct LaterDuplicate<'a> {
     pub ordinal: i64,
 }
 
-/// Raises the sequence of the objects whose content is still that of their duplicate.
+/// Raises the stored version number (`sequence`) and replaces the event id of each record with those of its later duplicate.
+/// Skips a record whose stored content has changed or whose number is already higher.
 pub async fn raise_sequences(tx: &mut Tx, duplicates: &[LaterDuplicate<'_>]) -> Result<(), Error> {
     let sql = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), event_id = value ->> 3, \
      turn = CAST(value ->> 4 AS BIGINT) FROM {rows} \
@@ -114,26 +116,29 @@ pub async fn raise_sequences(tx: &mut Tx, duplicates: &[LaterDuplicate<'_>]) -> 
     if rows.is_empty() { Ok(()) } else { tx.put(sql, [rows.into()]).await }
 }
 
-/// Given a sequence for each object, returns the objects whose latest version has a higher one.
+/// Takes a version number for each record id, and returns the ids of the records whose latest stored version has a higher
+/// number.
 pub async fn with_higher_sequence(tx: &mut Tx, sequences: &BTreeMap<&str, i64>) -> Result<BTreeSet<String>, Error> {
     let sql =
         "SELECT object_id FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0 AND sequence > CAST(value ->> 1 AS BIGINT)";
     Ok(tx.read(sql, &[Arg::rows(sequences)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the event ID of an object's latest version, which may be a repeat of the same content.
+/// Returns the event id of a record's latest version, which may be a duplicate of the same content, or `None` if the record is
+/// unknown.
 pub async fn latest_event_id(store: &Store, object_id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT event_id FROM fence WHERE object_id = $1";
     Ok(store.read(sql, &[object_id.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Returns whichever of the two forms of an object ID is stored.
+/// Takes the id of one record under both id schemes, `hashed` and prefixed (`placed`). Returns the id under which the record is
+/// stored, or `None` if it is unknown.
 pub async fn known_object(store: &Store, hashed: &str, placed: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT object_id FROM fence WHERE object_id IN ($1, $2)";
     Ok(store.read(sql, &[hashed.into(), placed.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// The latest or an earlier version of an object.
+/// The latest or an earlier version of a record.
 pub struct ObjectVersion {
     pub event_id: String,
     pub sequence: i64,
@@ -142,7 +147,7 @@ pub struct ObjectVersion {
     pub is_latest: bool,
 }
 
-/// Returns all recorded versions of an object.
+/// Returns the event id and version number of a record's latest version and of all earlier versions in its history.
 pub async fn versions_of(store: &Store, object_id: &str) -> Result<Vec<ObjectVersion>, Error> {
     let sql = "SELECT event_id, sequence, said, CAST(1 AS BIGINT) FROM fence WHERE object_id = $1 \
                UNION ALL SELECT event_id, sequence, '', CAST(0 AS BIGINT) FROM object_past WHERE object_id = $1";
@@ -158,34 +163,36 @@ pub async fn versions_of(store: &Store, object_id: &str) -> Result<Vec<ObjectVer
         .collect())
 }
 
-/// Copies the current versions of these objects to their history.
+/// Copies the event id and version number of these records' latest versions to the version history.
 pub async fn copy_current_to_history(tx: &mut Tx, objects: &BTreeSet<&str>) -> Result<(), Error> {
     let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT fence.object_id, fence.event_id, fence.sequence \
                FROM {rows} JOIN fence ON fence.object_id = value ->> 0 WHERE true ON CONFLICT DO NOTHING";
     tx.put(sql, [Arg::rows(objects)]).await
 }
 
-/// Adds versions to the history. The map gives the sequence of each `(object id, event id)`.
+/// Adds versions to the records' version history, skipping known ones. The map gives the version number of each `(record id,
+/// event id)`.
 pub async fn add_to_history(tx: &mut Tx, versions: &BTreeMap<(&str, &str), i64>) -> Result<(), Error> {
     let sql = "INSERT INTO object_past (object_id, event_id, sequence) SELECT value ->> 0, value ->> 1, CAST(value ->> 2 AS BIGINT) \
                FROM {rows} WHERE true ON CONFLICT DO NOTHING";
     tx.put(sql, [Arg::rows(versions)]).await
 }
 
-/// Given a sequence for each object, returns the highest lower sequence in its history, if there is one.
+/// Takes `(record id, version number)` pairs, and returns for each record the highest lower version number in its history.
+/// Records without one are omitted.
 pub async fn previous_sequences(store: &Store, sequences: &[(&String, i64)]) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT object_id, MAX(sequence) FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 \
                        AND sequence < CAST(value ->> 1 AS BIGINT) GROUP BY object_id";
     Ok(store.read(sql, &[Arg::rows(sequences)]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Returns the ids of those events that are in the history of their object.
+/// Takes `(record id, event id)` pairs, and returns the event ids that are in the version history of their record.
 pub async fn events_in_history(store: &Store, versions: &[(&String, &EventId)]) -> Result<BTreeSet<String>, Error> {
     let sql = "SELECT event_id FROM {rows} CROSS JOIN object_past WHERE object_id = value ->> 0 AND event_id = value ->> 1";
     Ok(store.read(sql, &[Arg::rows(versions)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Maps every current and past event id of these objects to its object id.
+/// Maps the event id of every current and earlier version of these records to its record id.
 pub async fn objects_by_event(store: &Store, objects: &[String]) -> Result<BTreeMap<String, String>, Error> {
     if objects.is_empty() {
         return Ok(BTreeMap::new());
@@ -195,7 +202,7 @@ pub async fn objects_by_event(store: &Store, objects: &[String]) -> Result<BTree
     Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
-/// Returns the objects that have a stored latest version, sorted by id.
+/// Returns, sorted, those of the record ids `objects` whose latest version was stored in full rather than only as a hash.
 ///
 /// # Errors
 /// The database failed.
@@ -206,7 +213,7 @@ pub async fn kept(store: &Store, objects: &BTreeSet<String>) -> Result<Vec<Strin
     Ok(kept)
 }
 
-/// Counts the objects known only by their hash, because they predate the storage of versions.
+/// Counts the records known only by their content hash, because they arrived before the hub stored versions in full.
 ///
 /// # Errors
 /// The database failed.
@@ -216,13 +223,15 @@ pub async fn count_hash_only(store: &Store) -> Result<i64, Error> {
     Slices::new(store, sql, &[]).sum().await
 }
 
-/// Returns the locations of these objects' stored latest versions, in storage order.
+/// Returns the pack (block of stored records) and slot of the latest version of each record id, in storage order. Records that
+/// are not stored in full are omitted.
 pub(crate) async fn locations(store: &Store, objects: &[String]) -> Result<Vec<PackLocation>, Error> {
     let sql = "SELECT pack, slot FROM fence WHERE pack > 0 AND object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY pack, slot";
     Ok(store.read(sql, &[object_rows(objects)]).await?.iter().map(pack_location).collect())
 }
 
-/// Returns the slots of a pack whose records are still the latest version of their object.
+/// Takes the `(slot, event)` pairs of one pack (block of stored records), and returns the slots that still hold the latest
+/// version of their record.
 pub(crate) async fn current_slots(store: &Store, pack: i64, records: &[(i64, Event)]) -> Result<BTreeSet<i64>, Error> {
     let candidates: Value = records.iter().map(|(slot, event)| json!([event.object_id(), slot])).collect();
     let sql =
@@ -230,7 +239,8 @@ pub(crate) async fn current_slots(store: &Store, pack: i64, records: &[(i64, Eve
     Ok(store.read(sql, &[(&candidates).into(), pack.into()]).await?.iter().map(|row| row.int(0)).collect())
 }
 
-/// Returns the ids and pack numbers of the next objects after the id `after`.
+/// Returns up to `limit` record ids after `after`, in order, each with the number of the pack (compressed block) that holds its
+/// latest version, or 0 if none does.
 pub(crate) async fn packs_of_objects_after(store: &Store, after: &str, limit: i64) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT object_id, pack FROM fence WHERE object_id > $1 ORDER BY object_id LIMIT $2";
     Ok(store.read(sql, &[after.into(), limit.into()]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
@@ -239,7 +249,7 @@ pub(crate) async fn packs_of_objects_after(store: &Store, after: &str, limit: i6
 /// Matches the `fence` rows that point to the locations in `{rows}`.
 const AT_LOCATION: &str = "object_id = value ->> 0 AND pack = CAST(value ->> 1 AS BIGINT) AND slot = CAST(value ->> 2 AS BIGINT)";
 
-/// Returns those of the locations to which their object still points.
+/// Takes `(record id, storage location)` pairs, and returns the locations that still hold the latest version of their record.
 pub(crate) async fn current_locations(tx: &mut Tx, records: &[&(String, PackLocation)]) -> Result<BTreeSet<PackLocation>, Error> {
     let candidates: Value = records.iter().map(|(object, location)| json!([object, location.pack, location.slot])).collect();
     let sql = format!("SELECT pack, slot FROM {{rows}} JOIN fence ON {AT_LOCATION}");
@@ -261,7 +271,8 @@ fn relocation_rows(moved: &[Relocation<'_>]) -> Arg {
         .into()
 }
 
-/// Points the objects that still have their old location to the new one, and returns their number.
+/// Points records to the new storage location to which compaction copied their latest version, unless they no longer have the
+/// old location. Returns the number of records updated.
 pub(crate) async fn relocate(tx: &mut Tx, moved: &[Relocation<'_>]) -> Result<u64, Error> {
     let sql = format!(
         "UPDATE fence SET pack = CAST(value ->> 3 AS BIGINT), slot = CAST(value ->> 4 AS BIGINT) FROM {{rows}} WHERE {AT_LOCATION}"
@@ -269,7 +280,8 @@ pub(crate) async fn relocate(tx: &mut Tx, moved: &[Relocation<'_>]) -> Result<u6
     tx.execute(&sql, &[relocation_rows(moved)]).await
 }
 
-/// Counts the copies to which their object does not point as superseded in their new pack.
+/// Counts as superseded the versions that compaction copied to a new pack (block of stored records) but that their record does
+/// not point to, so that a later compaction removes them.
 pub(crate) async fn count_unused_copies(tx: &mut Tx, moved: &[Relocation<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO latest_past (pack, records) SELECT CAST(value ->> 3 AS BIGINT), COUNT(*) FROM {rows} WHERE NOT EXISTS \
                (SELECT 1 FROM fence WHERE object_id = value ->> 0 AND pack = CAST(value ->> 3 AS BIGINT)) GROUP BY 1";
@@ -287,30 +299,30 @@ fn stored_packs(rows: Vec<Row>) -> Vec<StoredPack> {
     rows.into_iter().map(|row| StoredPack { number: row.int(0), body: row.text(1) }).collect()
 }
 
-/// Inserts a pack with this number of records.
+/// Inserts a pack (a compressed, encrypted block of record versions) that contains `records` records.
 pub(crate) async fn insert_pack(tx: &mut Tx, pack: StoredPack, records: i64) -> Result<(), Error> {
     tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, $2, $3)", [pack.number.into(), records.into(), pack.body.into()])
         .await
 }
 
-/// Inserts a pack with a record count of 0, which marks it as damaged.
+/// Inserts a pack (block of stored records) that cannot be decrypted, with a record count of 0, which marks it as damaged.
 pub(crate) async fn insert_damaged_pack(tx: &mut Tx, pack: StoredPack) -> Result<(), Error> {
     tx.put("INSERT INTO latest (pack, records, body) VALUES ($1, 0, $2)", [pack.number.into(), pack.body.into()]).await
 }
 
-/// Returns those of the packs that exist, in order.
+/// Loads the packs (compressed, encrypted blocks of records) with these numbers, in ascending order. Missing packs are omitted.
 pub(crate) async fn packs(store: &Store, numbers: &[i64]) -> Result<Vec<StoredPack>, Error> {
     let sql = "SELECT pack, body FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY pack";
     Ok(stored_packs(store.read(sql, &[pack_rows(numbers)]).await?))
 }
 
-/// Returns the first pack in `(after, last]`.
+/// Loads the lowest-numbered pack (block of stored records) in `(after, last]`, or `None` if there is none.
 pub(crate) async fn next_pack(store: &Store, after: i64, last: i64) -> Result<Option<StoredPack>, Error> {
     let sql = "SELECT pack, body FROM latest WHERE pack > $1 AND pack <= $2 ORDER BY pack LIMIT 1";
     Ok(stored_packs(store.read(sql, &[after.into(), last.into()]).await?).pop())
 }
 
-/// Returns the newest pack number, or 0 if there is none.
+/// Returns the number of the newest pack (block of stored records), or 0 if there is none.
 ///
 /// # Errors
 /// The database failed.
@@ -318,19 +330,20 @@ pub async fn last_pack(store: &Store) -> Result<i64, Error> {
     Ok(store.read("SELECT COALESCE(MAX(pack), 0) FROM latest", &[]).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns the first packs that have fewer than `records` records and are not damaged.
+/// Returns the numbers of the oldest `limit` packs (blocks of stored records) that have fewer than `records` records and are
+/// not damaged.
 pub(crate) async fn small_packs(tx: &mut Tx, records: i64, limit: i64) -> Result<Vec<i64>, Error> {
     let sql = "SELECT pack FROM latest WHERE records > 0 AND records < $1 ORDER BY pack LIMIT $2";
     Ok(pack_numbers(&tx.read(sql, &[records.into(), limit.into()]).await?))
 }
 
-/// Deletes these packs and returns them.
+/// Deletes the packs (blocks of stored records) with these numbers, and returns their encrypted content.
 pub(crate) async fn take_packs(tx: &mut Tx, numbers: &BTreeSet<i64>) -> Result<Vec<StoredPack>, Error> {
     let sql = "DELETE FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) RETURNING pack, body";
     Ok(stored_packs(tx.read(sql, &[pack_rows(numbers)]).await?))
 }
 
-/// Marks a pack as damaged, keeping its body.
+/// Marks a pack (block of stored records) as damaged by setting its record count to 0. Its encrypted content is kept.
 ///
 /// # Errors
 /// The database failed.
@@ -338,19 +351,20 @@ pub async fn mark_damaged(store: &Store, pack: i64) -> Result<(), Error> {
     store.write("UPDATE latest SET records = 0 WHERE pack = $1", &[pack.into()]).await.map(drop)
 }
 
-/// Lists the damaged packs.
+/// Returns the numbers of the packs (blocks of stored records) that are marked as damaged.
 pub(crate) async fn damaged_packs(store: &Store) -> Result<BTreeSet<i64>, Error> {
     Ok(store.read("SELECT pack FROM latest WHERE records = 0", &[]).await?.iter().map(|row| row.int(0)).collect())
 }
 
-/// Deletes these packs, unless a backfill has begun to read packs.
+/// Deletes the packs (blocks of stored records) with these numbers, unless an open backfill has begun to read packs.
 pub(crate) async fn delete_packs_unless_backfilling(tx: &mut Tx, numbers: &BTreeSet<i64>) -> Result<(), Error> {
     let sql = "DELETE FROM latest WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) \
                        AND NOT EXISTS (SELECT 1 FROM backfill WHERE state = 'open' AND last > 0)";
     tx.execute(sql, &[pack_rows(numbers)]).await.map(drop)
 }
 
-/// Counts these objects' current versions as superseded, for compaction.
+/// Adds the current versions of these records to the superseded count of the packs (compressed blocks) that hold them, so that
+/// compaction can find those packs. Call it before storing the new versions.
 ///
 /// # Errors
 /// The database failed.
@@ -360,7 +374,8 @@ pub async fn mark_superseded(tx: &mut Tx, objects: &BTreeSet<&str>) -> Result<()
     tx.put(sql, [Arg::rows(objects)]).await
 }
 
-/// Returns the packs that are half superseded, or partly superseded and numbered below `old`, newest first.
+/// Returns the numbers of the packs (blocks of stored records) in which at least half of the versions are superseded, or any
+/// are and the pack number is below `old`, newest first.
 pub(crate) async fn packs_to_compact(store: &Store, old: i64) -> Result<Vec<i64>, Error> {
     // A deleted pack may still have a `latest_past` row, which is cleaned up in the same way.
     let sql = "SELECT p.pack FROM (SELECT pack, SUM(records) AS gone FROM latest_past GROUP BY pack) p \
@@ -368,7 +383,8 @@ pub(crate) async fn packs_to_compact(store: &Store, old: i64) -> Result<Vec<i64>
     Ok(pack_numbers(&store.read(sql, &[old.into()]).await?))
 }
 
-/// Merges each pack's `latest_past` rows into one, which keeps that table small.
+/// Sums the counts of superseded versions in `latest_past` into one row per pack (block of stored records), which keeps that
+/// table small.
 pub(crate) async fn merge_superseded_counts(store: &Store) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     lock_packs(&mut tx).await?;
@@ -384,13 +400,13 @@ pub(crate) async fn merge_superseded_counts(store: &Store) -> Result<(), Error> 
     tx.commit().await
 }
 
-/// The event that holds an object's latest version.
+/// The event that holds a record's latest version.
 pub struct LatestEvent {
     pub object_id: String,
     pub event_id: String,
 }
 
-/// Returns the event of each object's latest version.
+/// Returns the event id of the latest version of each of these record ids. Unknown records are omitted.
 pub async fn latest_events(store: &Store, objects: &[&str]) -> Result<Vec<LatestEvent>, Error> {
     let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
     let rows: Value = objects.iter().map(|object| json!([object])).collect();
@@ -398,28 +414,30 @@ pub async fn latest_events(store: &Store, objects: &[&str]) -> Result<Vec<Latest
     Ok(rows.iter().map(|row| LatestEvent { object_id: row.text(0), event_id: row.text(1) }).collect())
 }
 
-/// The sequence of an object's latest version.
+/// The version number (`sequence`) of a record's latest version.
 pub struct LatestSequence {
     pub sequence: i64,
     pub is_deletion: bool,
 }
 
-/// Returns the id of each known object with the sequence of its latest version.
+/// Returns each known record id among `objects` with the version number of its latest version, and whether that version is a
+/// deletion.
 pub async fn latest_sequences(store: &Store, objects: &[&str]) -> Result<Vec<(String, LatestSequence)>, Error> {
     let sql = "SELECT object_id, sequence, said FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0";
     let latest = |row: &Row| LatestSequence { sequence: row.int(1), is_deletion: row.str(2).starts_with("delete:") };
     Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| (row.text(0), latest(row))).collect())
 }
 
-/// Returns the payments among these objects whose only version is their payment line.
+/// Returns those of the record ids `objects` that are payments still awaiting the bank's response: their state is `SENT` and
+/// they have no earlier version.
 pub async fn payments_awaiting_answer(store: &Store, objects: &[&str]) -> Result<Vec<String>, Error> {
     let sql = "SELECT f.object_id FROM {rows} CROSS JOIN fence f WHERE f.object_id = value ->> 0 AND f.state LIKE 'SENT %' \
            AND NOT EXISTS (SELECT 1 FROM object_past p WHERE p.object_id = f.object_id AND p.sequence < f.sequence)";
     Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Appends `marker` to the stored content key of each object that still has the given one. Each entry is an object's id and that
-/// content key.
+/// Takes `(record id, content key)` pairs, and appends `marker` to the record's stored content key (operation and content hash)
+/// if that is unchanged. The router then no longer treats the same content as a duplicate.
 pub async fn append_to_content_keys(store: &Store, versions: &[(&str, String)], marker: &str) -> Result<(), Error> {
     let sql = "UPDATE fence SET said = fence.said || (value ->> 2) FROM {rows} \
                WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 1";
@@ -427,13 +445,14 @@ pub async fn append_to_content_keys(store: &Store, versions: &[(&str, String)], 
     store.write(sql, &[(&rows).into()]).await.map(drop)
 }
 
-/// Deletes the counts of superseded records of these packs.
+/// Deletes the counts of superseded versions for the packs (blocks of stored records) with these numbers.
 pub(crate) async fn delete_superseded_counts(tx: &mut Tx, numbers: &BTreeSet<i64>) -> Result<(), Error> {
     let sql = "DELETE FROM latest_past WHERE pack IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows})";
     tx.execute(sql, &[pack_rows(numbers)]).await.map(drop)
 }
 
-/// Takes the lock that serializes compaction with the start of a scan over all packs.
+/// Takes a lock, held until the transaction ends, that keeps compaction of the stored record versions from running while a
+/// backfill starts its scan of them.
 ///
 /// # Errors
 /// The database failed.
@@ -441,12 +460,12 @@ pub async fn lock_packs(tx: &mut Tx) -> Result<(), Error> {
     tx.execute("UPDATE backfill SET at = at + 1 WHERE id = ''", &[]).await.map(drop)
 }
 
-/// Returns whether a backfill is open.
+/// Returns whether any backfill (a resend of stored records to a partner) is unfinished.
 pub(crate) async fn has_open_backfill(tx: &mut Tx) -> Result<bool, Error> {
     Ok(!tx.read("SELECT id FROM backfill WHERE state = 'open' LIMIT 1", &[]).await?.is_empty())
 }
 
-/// The latest version of an object, according to the version check.
+/// The latest version of a record, according to the version check.
 pub struct LatestObjectVersion {
     pub object_id: String,
     pub event_id: String,
@@ -454,7 +473,8 @@ pub struct LatestObjectVersion {
     pub is_deleted: bool,
 }
 
-/// Returns the latest versions of those `objects` that have one.
+/// Returns the event id, version number and deletion status of the latest version of each of these record ids. Unknown records
+/// are omitted.
 pub async fn object_versions(store: &Store, objects: &[String]) -> Result<Vec<LatestObjectVersion>, Error> {
     let sql = "SELECT object_id, event_id, sequence, said FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
     let ids: Value = objects.iter().map(|object| json!([object])).collect();
@@ -470,13 +490,13 @@ pub async fn object_versions(store: &Store, objects: &[String]) -> Result<Vec<La
         .collect())
 }
 
-/// The latest version of an object.
+/// The latest version of a record.
 pub struct LastVersion {
     pub is_delete: bool,
     pub event_id: String,
 }
 
-/// Returns the latest version of an object.
+/// Returns the event id of a record's latest version and whether it is a deletion, or `None` if the record is unknown.
 ///
 /// # Errors
 /// The database failed.
@@ -485,13 +505,13 @@ pub async fn last_version(store: &Store, object_id: &str) -> Result<Option<LastV
     Ok(rows.first().map(|row| LastVersion { is_delete: row.str(0).starts_with("delete:"), event_id: row.text(1) }))
 }
 
-/// An object and the event of its latest version.
+/// A record and the event of its latest version.
 pub struct ObjectEvent {
     pub object_id: String,
     pub event_id: String,
 }
 
-/// Returns the latest event of each of the objects that is known.
+/// Returns the event id of the latest version of each of these record ids. Unknown records are omitted.
 ///
 /// # Errors
 /// The database failed.
@@ -502,7 +522,7 @@ pub async fn latest_events_of_objects(store: &Store, object_ids: &[&str]) -> Res
     Ok(rows.iter().map(|row| ObjectEvent { object_id: row.text(0), event_id: row.text(1) }).collect())
 }
 
-/// Returns whether the event is the object's latest version.
+/// Returns whether `event_id` is the latest version of the record `object_id`.
 ///
 /// # Errors
 /// The database failed.

@@ -4,7 +4,8 @@
 use db::{Arg, Error, Row, Store, Tx};
 use model::agreements::subjects::{Scheme, Schemes};
 
-/// All stored schemes. A database that has not been migrated yet has none.
+/// Loads, by partner and dataset, whether event subjects are sent as the source system's keys or as pseudonyms. A database that
+/// has not been migrated yet has no entries.
 ///
 /// # Errors
 /// The database failed, or holds a scheme that this version does not know.
@@ -21,7 +22,8 @@ pub async fn all(store: &Store) -> Result<Schemes, Error> {
         .collect()
 }
 
-/// Stores the schemes that have no row yet. The default rows of the partners in `resolved` are removed in the same transaction.
+/// Stores the subject scheme (source keys or pseudonyms) of each partner and dataset that has none yet. The default rows, which
+/// name no dataset, of the partners in `resolved` are removed in the same transaction.
 ///
 /// # Errors
 /// The database failed.
@@ -36,7 +38,8 @@ pub async fn add(store: &Store, schemes: &Schemes, resolved: &[&str]) -> Result<
     tx.commit().await
 }
 
-/// Switches a dataset of a partner to pseudonyms. The move is complete when `backfill` is; with an empty id it stays open.
+/// Starts switching a partner's dataset from the source system's keys to pseudonymous subjects. The switch is complete when the
+/// backfill with the id `backfill` is. With an empty id it stays open.
 ///
 /// # Errors
 /// The database failed.
@@ -46,7 +49,7 @@ pub async fn start_move(tx: &mut Tx, partner: &str, dataset: &str, backfill: &st
     tx.execute(sql, &[partner.into(), dataset.into(), backfill.into()]).await.map(drop)
 }
 
-/// Records that a backfill has moved every record of its datasets.
+/// Marks the switch to pseudonymous subjects as complete for the partner datasets that were waiting for this backfill.
 ///
 /// # Errors
 /// The database failed.
@@ -64,7 +67,8 @@ pub enum DeliveryTable {
     Sent,
 }
 
-/// The stored copy of a delivery. Its values are borrowed from the result, because a body may be a whole pack.
+/// The stored copy of a delivery. Its values are borrowed from the query result, because a body may hold many deliveries
+/// compressed together.
 pub(crate) struct StoredCopy(Row);
 
 impl StoredCopy {
@@ -82,7 +86,8 @@ impl StoredCopy {
     }
 }
 
-/// Returns the stored copies of these deliveries.
+/// Returns the still-encrypted rows of these delivery ids from the mailbox or the sent history. Missing and cleared rows are
+/// omitted.
 pub(crate) async fn stored_copies(store: &Store, table: DeliveryTable, ids: &[&str]) -> Result<Vec<StoredCopy>, Error> {
     let sql = match table {
         DeliveryTable::Mailbox => {

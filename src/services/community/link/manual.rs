@@ -15,7 +15,8 @@ use errors::Fault;
 use model::clock;
 use versions::latest;
 
-/// Finds a request by number, or by `SYSTEM/NUMBER` if several systems use the number.
+/// Finds a platform request (an application as one citizen-facing platform reports it) by its number, or by `SYSTEM/NUMBER`.
+/// Fails if there is no match or more than one.
 async fn request_of(services: &CommunityServices, name: &str) -> Result<PlatformRequest, Fault> {
     let mut found = requests::named(&services.store, name).await.map_err(|error| error.fault())?;
     let fault = |message: &'static str| Fault::new(NO_REQUEST, message);
@@ -26,7 +27,8 @@ async fn request_of(services: &CommunityServices, name: &str) -> Result<Platform
     }
 }
 
-/// Returns the current version of the request. Fails if it has moved to another matter since it was found.
+/// Returns the version of the platform request `found` that `work` has loaded. Fails if it has moved to another service request
+/// since it was found.
 fn ensure_unmoved(work: &UnitOfWork<'_>, found: &PlatformRequest) -> Result<PlatformRequest, Fault> {
     let current = work.requests.get(&found.object_id).filter(|current| current.matter == found.matter);
     current
@@ -34,7 +36,8 @@ fn ensure_unmoved(work: &UnitOfWork<'_>, found: &PlatformRequest) -> Result<Plat
         .ok_or_else(|| Error::Conflict("the platform request has moved to another service request".to_owned()).fault())
 }
 
-/// Moves a request into the matter `into` and returns that matter. The department is not sent a second request.
+/// Moves the platform request with this `number` into the service request `into` on behalf of the officer `by`, and returns
+/// that service request. The department is not sent a second request.
 ///
 /// # Errors
 /// The request or matter is unknown, the request is already there, the matter has ended, the reason is missing, or the
@@ -87,8 +90,8 @@ pub async fn move_request(
     Err(busy())
 }
 
-/// Restores a request's applicant data from its latest version, if that has a name. The data is erased when a matter ends,
-/// but the new matter's department needs it.
+/// Restores the erased applicant data of the platform request `id` from its latest stored version, if that has a name. The data
+/// is erased when a service request ends, but the department of the new service request needs it.
 async fn restore_applicant(work: &mut UnitOfWork<'_>, id: &str) -> Result<(), Error> {
     let services = work.services;
     let Some(request) = work.requests.get_mut(id).filter(|one| one.record.is_empty()) else { return Ok(()) };
@@ -100,7 +103,8 @@ async fn restore_applicant(work: &mut UnitOfWork<'_>, id: &str) -> Result<(), Er
     Ok(())
 }
 
-/// Moves a wrongly linked request into a new matter and returns that matter.
+/// Moves the wrongly linked platform request with this `number` into a new service request on behalf of the officer `by`, and
+/// returns the new service request.
 ///
 /// # Errors
 /// The request is unknown or is its matter's only request, the reason is missing, or the database failed.

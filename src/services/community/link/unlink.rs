@@ -10,8 +10,8 @@ use crate::{
 };
 use model::clock;
 
-/// Moves a request to a new matter if its service item was corrected, or if it is active again after all platforms had
-/// withdrawn or declined the matter.
+/// Moves the platform request `id` to a new service request if its service item was corrected, or if it is active again after
+/// all platforms had withdrawn or declined the old service request.
 pub(super) fn restart_if_needed(work: &mut UnitOfWork<'_>, id: &str) {
     let Some(request) = work.requests.get(id).filter(|one| !state_sync::is_given_up(&one.status)).cloned() else { return };
     let Some(matter) = work.matters.get(&request.matter) else { return };
@@ -46,18 +46,20 @@ pub(super) fn restart_if_needed(work: &mut UnitOfWork<'_>, id: &str) {
     }
 }
 
-/// Returns the application time of a returning request: the new time, unless it only repeats what it reported before its
-/// matter ended. With the original date, a decision made elsewhere in between would count as its own.
+/// Returns the application time (Unix milliseconds) of a platform request that is active again after its service request
+/// `given_up` ended: the newly reported time if it is after that end, otherwise the original time. With the original date, a
+/// decision made elsewhere in between would count as its own.
 fn requested_at(request: &PlatformRequest, given_up: &Matter) -> i64 {
     let at =
         if matches!(request.status.as_str(), "SUBMITTED" | "SUPPLEMENT") { request.reported_at } else { request.accepted_at };
     if at > given_up.ended_at { at.max(request.first_at) } else { request.first_at }
 }
 
-/// Breaks derived links when the requests turn out to be from different citizens. Otherwise one citizen would get the other's
-/// result and no result of their own.
+/// Checks the open service request of the platform request `id`, and splits off platform requests that were linked by citizen
+/// and item but turn out to be from another citizen. Otherwise one citizen would get the other's result and no result of their
+/// own.
 ///
-/// Also breaks a link if the linked request was decided before the first request was made, as when history is loaded late.
+/// Also splits off a request that was decided before the first request was made, as when history is loaded late.
 pub(super) fn break_derived_links(work: &mut UnitOfWork<'_>, id: &str) {
     let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
     let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
@@ -79,8 +81,8 @@ pub(super) fn break_derived_links(work: &mut UnitOfWork<'_>, id: &str) {
     }
 }
 
-/// Breaks stated links whose origin number has been corrected. Otherwise the corrected number would join two citizens'
-/// requests in one matter.
+/// Checks the open service request of the platform request `id`, and splits off platform requests that were linked by an origin
+/// number which has since been corrected. Otherwise the corrected number would join two citizens' requests.
 pub(super) fn break_stated_links(work: &mut UnitOfWork<'_>, id: &str) {
     let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
     let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };
@@ -99,7 +101,8 @@ pub(super) fn break_stated_links(work: &mut UnitOfWork<'_>, id: &str) {
     }
 }
 
-/// Moves a request into a new matter and returns the new matter's ID.
+/// Moves a platform request into a new service request and returns that id. `link` is the link kind to store. The actor `by`
+/// and the encrypted `note` are added to the history of the old and the new service request.
 pub(super) fn move_to_new_matter(
     work: &mut UnitOfWork<'_>,
     request: &PlatformRequest,

@@ -14,18 +14,18 @@ use db::{Arg, Cells, Error, Pages, Row, Store, Tx};
 use model::clock;
 use settings::keys::Keys;
 
-/// Parses the body in a row's first column. Returns `None` if it is damaged.
+/// Parses a service request from the JSON in a row's first column. Returns `None` if it is damaged.
 fn matter(row: &Row) -> Option<Matter> {
     serde_json::from_str(row.str(0)).ok()
 }
 
-/// Loads matters by ID, skipping unknown IDs.
+/// Loads service requests by ID, skipping unknown IDs and damaged rows.
 pub(crate) async fn find(store: &Store, ids: &[&str]) -> Result<Vec<Matter>, Error> {
     let sql = "SELECT m.body FROM {rows} JOIN service_matter m ON m.id = value ->> 0";
     Ok(store.read(sql, &[Arg::rows(ids)]).await?.iter().filter_map(matter).collect())
 }
 
-/// Selects the matters that a request may belong to:
+/// Selects the service requests (matters) that a platform request may belong to:
 /// - Its current matter.
 /// - Matters of the same person and item that are open or ended after the request was made.
 /// - Matters of requests that name it as their origin, or that it names.
@@ -37,7 +37,8 @@ const CANDIDATE_MATTERS: &str = "SELECT m.body FROM {rows} JOIN service_matter m
      UNION SELECT m.body FROM {rows} JOIN service_request r ON r.origin_no = value ->> 5 AND r.origin_no <> '' \
      JOIN service_matter m ON m.id = r.matter";
 
-/// Loads the matters that these requests may belong to. Each request comes with the person to match, who may be empty.
+/// Loads the service requests that these platform requests may belong to: their current ones, those of the same citizen and
+/// item, and those related by origin number. Each platform request comes with the person key to match, which may be empty.
 pub(crate) async fn candidates(store: &Store, requests: &[(&PlatformRequest, &str)]) -> Result<Vec<Matter>, Error> {
     let rows = Arg::rows(
         requests.iter().map(|(one, person)| (&one.matter, person, &one.item, one.first_at, &one.origin_no, &one.request_no)),
@@ -58,14 +59,14 @@ const SAVE: &str = "INSERT INTO service_matter (id, version, item, dept, divisio
      escalated_at = excluded.escalated_at, score = excluded.score, auto = excluded.auto, body = excluded.body \
      WHERE service_matter.version = excluded.version - 1";
 
-/// Inserts or updates matters. Returns false if another process has changed any of them.
+/// Inserts or updates service requests with optimistic locking. Returns `false` if another process has changed any of them.
 pub(crate) async fn save(tx: &mut Tx, keys: &Keys, matters: &[Matter]) -> Result<bool, Error> {
     let rows = Arg::rows(matters.iter().map(|one| row(keys, one)));
     Ok(tx.execute(SAVE, &[rows]).await? == matters.len() as u64)
 }
 
-/// Returns a matter's columns and its JSON body. Encrypted fields are re-encrypted, because key rotation does not change the
-/// version, and a matter loaded before a rotation must not write back old ciphertext.
+/// Returns a service request's column values and its JSON body. Encrypted fields are re-encrypted, because key rotation does
+/// not change the version, and a service request loaded before a rotation must not write back old ciphertext.
 fn row(keys: &Keys, one: &Matter) -> impl Cells {
     let body = serde_json::to_string(one).unwrap_or_default();
     let body = reencrypt_text(keys, &body, &[]).unwrap_or(body);
@@ -89,7 +90,8 @@ const OVER_LIMIT_SQL: &str = "SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 
      WHERE m.person = value ->> 0 AND m.item = value ->> 1 AND (m.ended_at = 0 OR m.ended_at >= CAST(value ->> 2 AS BIGINT)) \
      LIMIT 1 OFFSET $2) IS NOT NULL";
 
-/// Returns the citizens and items that have more than `limit` matters which are open or ended since the given time.
+/// Returns the citizen and service item pairs that have more than `limit` service requests which are open, or which ended at or
+/// after the pair's time in `since`.
 pub(crate) async fn over_limit(
     store: &Store,
     since: &BTreeMap<Application<&str>, i64>,
@@ -100,7 +102,7 @@ pub(crate) async fn over_limit(
     Ok(found.iter().map(|row| Application { person: row.text(0), item: row.text(1) }).collect())
 }
 
-/// The counts of one department's matters.
+/// The counts of one department's service requests.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct DepartmentCounts {
     pub open: i64,
@@ -123,7 +125,8 @@ const SUMMARY_SQL: &str = "SELECT dept, COUNT(*), COUNT(CASE WHEN state <> 'SUSP
      FROM service_matter WHERE COALESCE(ended_at > 0 AND state <> 'JOINED', FALSE) AND substr(division, 1, length($1)) = $1 \
      GROUP BY dept";
 
-/// Counts the matters in a division by department number.
+/// Counts the open, nearly due, overdue, ended and rated service requests under a division code prefix, keyed by department
+/// number.
 pub(crate) async fn count_by_department(store: &Store, prefix: &str) -> Result<BTreeMap<String, DepartmentCounts>, Error> {
     let mut departments = BTreeMap::<String, DepartmentCounts>::new();
     for row in store.read(SUMMARY_SQL, &[prefix.into(), clock::iso_date(clock::today()).into()]).await? {
@@ -138,7 +141,7 @@ pub(crate) async fn count_by_department(store: &Store, prefix: &str) -> Result<B
     Ok(departments)
 }
 
-/// Filter for listing matters.
+/// Filter for listing service requests.
 #[derive(Debug, Clone, Default)]
 pub struct Filter {
     /// Number of a department.
@@ -155,7 +158,7 @@ pub struct Filter {
     pub limit: i64,
 }
 
-/// Lists matters, most urgent first.
+/// Lists the service requests that match the filter, open ones first and then by due date.
 ///
 /// # Errors
 /// The database failed.
@@ -194,7 +197,8 @@ fn list_sql(state: &str) -> String {
     )
 }
 
-/// Returns one page of a partner's matters opened in a time range, oldest first, starting after the cursor `after`.
+/// Returns up to `limit` service requests that are assigned to a department's partner and were opened in the range `opened`
+/// (Unix milliseconds), oldest first. `after` is the opening time and id of the previous page's last request.
 ///
 /// # Errors
 /// The database failed.
@@ -211,16 +215,19 @@ pub async fn of_partner(
     Ok(store.read(sql, &args).await?.iter().filter_map(matter).collect())
 }
 
-/// Has a partial index with the same conditions, like [`UNREACHED`].
+/// Selects overdue service requests that are not escalated yet. Has a partial index with the same conditions, like
+/// [`UNREACHED`].
 const OVERDUE: &str = "SELECT body, due_on, id FROM service_matter WHERE ended_at = 0 AND escalated_at = 0 AND due_on <> '' \
      AND state <> 'SUSPENDED' AND due_on < $1 AND (due_on, id) > ($2, $3) ORDER BY due_on, id LIMIT $4";
 
-/// Selects the open matters that were due before `today` and are not escalated yet. A damaged matter is `None`.
+/// Returns a paged query for the open, unsuspended service requests whose deadline is before `today` and that are not escalated
+/// yet. A damaged row is `None`.
 pub(crate) fn overdue(today: &str) -> Scan<Option<Matter>> {
     Scan { sql: OVERDUE, args: vec![today.into()], after: vec![(1, "".into()), (2, "".into())], convert: matter }
 }
 
-/// Selects the decided matters that ended before `before` and are not evaluated yet. A damaged matter is `None`.
+/// Returns a paged query for the completed or rejected service requests that ended before `before` (Unix milliseconds) and that
+/// the citizen has not rated. A damaged row is `None`.
 pub(crate) fn unevaluated(before: i64) -> Scan<Option<Matter>> {
     let sql = "SELECT body, ended_at, id FROM service_matter WHERE state IN ('COMPLETED', 'REJECTED') AND ended_at < $1 \
                AND (ended_at, id) > ($2, $3) ORDER BY ended_at, id LIMIT $4";
@@ -245,13 +252,14 @@ const UNDER_WAY: &str = "SELECT id, opened_at FROM service_matter m WHERE state 
      AND NOT EXISTS (SELECT 1 FROM service_case c WHERE c.matter = m.id AND c.status <> 'GONE') \
      AND (opened_at, id) > ($3, $4) ORDER BY opened_at, id LIMIT $5";
 
-/// Selects the IDs of dispatched matters without a partner. `served` has `department/division prefix` for all that a partner
-/// now serves.
+/// Returns a paged query for the ids of dispatched service requests that have no partner but that one could now take. `served`
+/// lists each `department/division prefix` that a partner covers.
 pub(crate) fn dispatched_without_partner(served: &[String]) -> Scan<String> {
     ids_by_opening_time(UNREACHED, vec![Arg::rows(served)])
 }
 
-/// Like [`dispatched_without_partner`], for matters that only their platform reports as in progress.
+/// Like [`dispatched_without_partner`], but for service requests without a partner that only their citizen-facing platform
+/// reports as in progress.
 pub(crate) fn in_progress_without_partner(served: &[String]) -> Scan<String> {
     ids_by_opening_time(UNDER_WAY, vec![Arg::rows(served), BY_PLATFORM.into()])
 }
@@ -268,7 +276,7 @@ pub(crate) struct Notification {
     pub encrypted_body: String,
 }
 
-/// Inserts due notifications into the outbox, skipping known IDs.
+/// Inserts notifications into the outbox as waiting to be published, skipping known IDs.
 pub(crate) async fn enqueue(tx: &mut Tx, notifications: &[Notification]) -> Result<(), Error> {
     let rows: Value = notifications.iter().map(|one| json!([one.id, one.matter, one.partner, one.encrypted_body])).collect();
     let sql = "INSERT INTO service_telling (id, matter, partner, body, state, at) \
@@ -293,7 +301,7 @@ pub(crate) struct DuePage {
     rows: Vec<Row>,
 }
 
-/// Returns the first page of each partner that has due notifications.
+/// Returns one page of the oldest outbox notifications that are waiting to be published, for each partner that has any.
 pub(crate) async fn due_notifications(store: &Store) -> Result<Vec<DuePage>, Error> {
     let mut pages: BTreeMap<String, Vec<Row>> = BTreeMap::new();
     for row in store.read(DUE, &[NOTIFICATIONS_PER_PARTNER.into()]).await? {
@@ -303,7 +311,8 @@ pub(crate) async fn due_notifications(store: &Store) -> Result<Vec<DuePage>, Err
 }
 
 impl DuePage {
-    /// Converts the notifications in order. If some fail, continues with later pages until one page's worth has succeeded.
+    /// Calls `convert` on this page's outbox notifications in order, and returns the successful results. If some fail,
+    /// continues with the partner's later pages until one page's worth has succeeded.
     pub async fn convert<T>(
         self,
         store: &Store,
@@ -341,25 +350,26 @@ impl PublishResult {
 const SENT: &str = "UPDATE service_telling SET state = value ->> 1, body = CASE value ->> 1 WHEN 'held' THEN body ELSE '' END \
      FROM {rows} WHERE service_telling.id = value ->> 0 AND COALESCE(state = 'due', FALSE)";
 
-/// Stores the results of due notifications by ID. Returns false if another process has published any of them.
+/// Marks waiting outbox notifications, given by ID, as sent, held or void. Returns `false` if another process has already
+/// published any of them.
 pub(crate) async fn record_published(tx: &mut Tx, results: &[(&str, PublishResult)]) -> Result<bool, Error> {
     let rows = Arg::rows(results.iter().map(|(id, result)| (id, result.as_str())));
     Ok(tx.execute(SENT, &[rows]).await? == results.len() as u64)
 }
 
-/// Returns the partners that have held notifications.
+/// Returns the partners whose outbox notifications are held because they had no active agreement.
 pub(crate) async fn partners_with_held(store: &Store) -> Result<Vec<String>, Error> {
     let sql = "SELECT DISTINCT partner FROM service_telling WHERE state = 'held'";
     Ok(store.read(sql, &[]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Makes a partner's held notifications due again.
+/// Queues for publishing again the outbox notifications that were held because this partner had no active agreement.
 pub(crate) async fn release_held(store: &Store, partner: &str) -> Result<(), Error> {
     let sql = "UPDATE service_telling SET state = 'due' WHERE state = 'held' AND partner = $1";
     store.write(sql, &[partner.into()]).await.map(drop)
 }
 
-/// Returns the creation time of the newest notification that was sent.
+/// Returns the creation time (Unix milliseconds) of the newest outbox notification that was sent, or `None` if none was.
 pub(crate) async fn last_sent_at(store: &Store) -> Result<Option<i64>, Error> {
     let sql = "SELECT at FROM service_telling WHERE state = 'sent' ORDER BY at DESC LIMIT 1";
     Ok(store.read(sql, &[]).await?.first().map(|row| row.int(0)))
@@ -372,14 +382,16 @@ pub(crate) struct NotificationSummary {
     pub at: i64,
 }
 
-/// Lists the notifications about a matter, oldest first.
+/// Lists the partner, state and creation time of each outbox notification about the service request with the id `matter`,
+/// oldest first.
 pub(crate) async fn notifications_of(store: &Store, matter: &str) -> Result<Vec<NotificationSummary>, Error> {
     let sql = "SELECT partner, state, at FROM service_telling WHERE matter = $1 ORDER BY at, id";
     let summary = |row: &Row| NotificationSummary { partner: row.text(0), state: row.text(1), at: row.int(2) };
     Ok(store.read(sql, &[matter.into()]).await?.iter().map(summary).collect())
 }
 
-/// Returns whether there are unprocessed requests or cases, or unsent notifications.
+/// Returns whether community services have work left: platform requests or source system cases with unprocessed changes, or
+/// outbox notifications waiting to be published.
 ///
 /// # Errors
 /// The database failed.

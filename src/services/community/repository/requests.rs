@@ -43,13 +43,15 @@ fn platform_request(row: &Row) -> PlatformRequest {
     request.with_decision_time()
 }
 
-/// Returns the IDs of one page of requests with unprocessed changes, oldest change first.
+/// Returns the record ids of one page of platform requests (applications as citizen-facing platforms report them) with
+/// unprocessed changes, oldest change first.
 pub(crate) async fn changed_ids(store: &Store) -> Result<Vec<String>, Error> {
     let sql = "SELECT object_id FROM service_request WHERE news = 1 ORDER BY noted_at, object_id LIMIT $1";
     Ok(store.read(sql, &[PAGE.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Loads these requests, except those that another process has handled since.
+/// Loads the platform requests with these record ids that still have unprocessed changes, oldest change first. Another process
+/// may have handled the others.
 pub(crate) async fn load_changed(store: &Store, ids: &[String]) -> Result<Vec<PlatformRequest>, Error> {
     let sql = format!(
         "{COLUMNS} FROM {{rows}} CROSS JOIN service_request r WHERE r.object_id = value ->> 0 ORDER BY r.noted_at, r.object_id"
@@ -57,7 +59,7 @@ pub(crate) async fn load_changed(store: &Store, ids: &[String]) -> Result<Vec<Pl
     Ok(store.read(&sql, &[Arg::rows(ids)]).await?.iter().map(platform_request).filter(|one| one.changed == 1).collect())
 }
 
-/// Moves a request to the back of the processing queue.
+/// Moves the platform request with this record id to the back of the processing queue.
 pub(crate) async fn move_to_back(store: &Store, id: &str) -> Result<(), Error> {
     store
         .write("UPDATE service_request SET noted_at = $2 WHERE object_id = $1", &[id.into(), clock::millis().into()])
@@ -65,7 +67,7 @@ pub(crate) async fn move_to_back(store: &Store, id: &str) -> Result<(), Error> {
         .map(drop)
 }
 
-/// Loads the requests of these matters.
+/// Loads the platform requests that are linked to the service requests `ids`, oldest first.
 pub(crate) async fn of_matters(store: &Store, ids: &[&str]) -> Result<Vec<PlatformRequest>, Error> {
     let sql =
         format!("{COLUMNS} FROM {{rows}} JOIN service_request r ON r.matter = value ->> 0 ORDER BY r.first_at, r.object_id");
@@ -73,15 +75,15 @@ pub(crate) async fn of_matters(store: &Store, ids: &[&str]) -> Result<Vec<Platfo
     Ok(store.read(&sql, &[(&rows).into()]).await?.iter().map(platform_request).collect())
 }
 
-/// Loads the requests with this number, from any system if `system` is empty. There are several only if platforms use the
-/// same numbers.
+/// Loads the platform requests (applications as citizen-facing platforms report them) with this request number, from any source
+/// system if `system` is empty. There are several only if platforms use the same numbers.
 pub(crate) async fn numbered(store: &Store, system: &str, number: &str) -> Result<Vec<PlatformRequest>, Error> {
     let sql =
         format!("{COLUMNS} FROM service_request r WHERE r.request_no = $2 AND ($1 = '' OR r.system = $1) ORDER BY r.object_id");
     Ok(store.read(&sql, &[system.into(), number.into()]).await?.iter().map(platform_request).collect())
 }
 
-/// Loads the requests that match an officer's input: a number or `SYSTEM/NUMBER`.
+/// Loads the platform requests that match an officer's input: a request number or `SYSTEM/NUMBER`.
 pub(crate) async fn named(store: &Store, name: &str) -> Result<Vec<PlatformRequest>, Error> {
     let found = numbered(store, "", name).await?;
     match name.split_once('/') {
@@ -97,7 +99,7 @@ pub(crate) struct ApplicantRecord {
     pub encrypted_record: String,
 }
 
-/// Loads the applicant data of those of these requests that are stored.
+/// Loads the encrypted applicant data of the platform requests with these record ids. Unknown ids are omitted.
 pub(crate) async fn applicant_records<'a>(
     tx: &mut Tx,
     ids: impl Iterator<Item = &'a String>,
@@ -181,7 +183,8 @@ const UPSERT: &str = "INSERT INTO service_request (object_id, system, request_no
      words = CASE WHEN excluded.event_id = service_request.event_id THEN service_request.words ELSE {kept} || excluded.words END, \
      noted_at = excluded.noted_at WHERE excluded.sequence >= service_request.sequence";
 
-/// Stores new versions, at most one for each request.
+/// Stores new versions of platform requests and flags them for processing. Stale versions are ignored. Pass at most one version
+/// for each request.
 pub(crate) async fn upsert(tx: &mut Tx, versions: &[RequestVersion<'_>], now: i64) -> Result<(), Error> {
     tx.execute(&UPSERT.replace("{kept}", APPEND_PREVIOUS_VERSION), &[json_rows(versions), now.into()]).await.map(drop)
 }
@@ -191,7 +194,8 @@ const DELETED: &str = "UPDATE service_request SET status = 'WITHDRAWN', news = 1
      words = CASE WHEN status = 'WITHDRAWN' THEN words ELSE {kept} END \
      FROM {rows} WHERE object_id = value ->> 0 AND sequence <= CAST(value ->> 1 AS BIGINT)";
 
-/// Marks deleted requests as withdrawn. `deletions` has the object ID and sequence of each.
+/// Marks requests that their citizen-facing platform deleted as withdrawn, and flags them for processing. `deletions` has the
+/// record id and version number of each. Stale deletions are ignored.
 pub(crate) async fn mark_deleted(tx: &mut Tx, deletions: &[(&str, i64)]) -> Result<(), Error> {
     tx.execute(&DELETED.replace("{kept}", APPEND_PREVIOUS_VERSION), &[json_rows(deletions)]).await.map(drop)
 }
@@ -210,7 +214,8 @@ const MARK_PROCESSED: &str = "UPDATE service_request SET matter = value ->> 1, l
      words = substr(words, length(value ->> 6) + 1) FROM {rows} WHERE object_id = value ->> 0 \
      AND COALESCE(news = 1 AND matter = value ->> 5 AND substr(words, 1, length(value ->> 6)) = value ->> 6, FALSE)";
 
-/// Marks requests as processed. Each comes with the matter that it was in when loaded. Returns the number of updated requests.
+/// Stores the service request that each platform request is linked to, and marks it as processed unless it has changed again.
+/// Each comes with the id of the service request that it was in when loaded. Returns the number of updated rows.
 pub(crate) async fn mark_processed(tx: &mut Tx, requests: &[(&PlatformRequest, &str)]) -> Result<u64, Error> {
     let rows = Arg::rows(requests.iter().map(|(one, previous_matter)| {
         (
@@ -237,7 +242,7 @@ const ERASE_APPLICANTS: &str =
 /// known.
 const REPROCESS_SCORED: &str = "UPDATE service_request SET news = 1 FROM {rows} WHERE object_id = value ->> 0";
 
-/// The changes to requests that follow from saving their matters.
+/// The changes to platform requests that follow from saving their service requests.
 #[derive(Default)]
 pub(crate) struct RequestChanges<'a> {
     pub relinked: Vec<&'a PlatformRequest>,
@@ -249,7 +254,8 @@ pub(crate) struct RequestChanges<'a> {
     pub reprocessed: Vec<&'a str>,
 }
 
-/// Applies the changes in the order of their fields.
+/// Updates platform requests in this order: stores changed links, restores applicant data, erases applicant data, and flags
+/// requests for reprocessing.
 pub(crate) async fn apply_changes(tx: &mut Tx, changes: &RequestChanges<'_>) -> Result<(), Error> {
     let statements: [(&str, Rows); 4] = [
         (UPDATE_LINKS, changes.relinked.iter().map(|one| (&one.object_id, &one.matter, &one.link)).collect()),
@@ -265,7 +271,7 @@ pub(crate) async fn apply_changes(tx: &mut Tx, changes: &RequestChanges<'_>) -> 
     Ok(())
 }
 
-/// A request in an open matter whose person was merged or split.
+/// A platform request in an open service request whose person was merged or split.
 pub(crate) struct AffectedRequest {
     pub object_id: String,
     pub event_id: String,
@@ -289,7 +295,8 @@ const AFFECTED_REQUESTS: &str = "SELECT r.object_id, r.event_id, r.person, \
      WHERE e.published IN (0, 1) AND e.at >= $1 AND m.person IN (e.person_key, e.other_key) AND m.ended_at = 0 \
      AND r.matter = m.id AND r.link IN ('first', 'derived') AND r.person <> ''";
 
-/// Returns the requests in open matters of persons changed since `since`.
+/// Returns the platform requests in the open service requests of persons who were merged or split since `since` (Unix
+/// milliseconds).
 pub(crate) async fn affected_by_person_changes(store: &Store, since: i64) -> Result<Vec<AffectedRequest>, Error> {
     let request = |row: &Row| AffectedRequest {
         object_id: row.text(0),
@@ -309,7 +316,8 @@ const PERSON_AFTER_SPLIT: &str = "SELECT came.person_key FROM identity_event e C
      AND came.person_key IN (e.person_key, e.other_key) AND came.event_id = $2 AND came.records <> '' \
      ORDER BY $3 IN (e.person_key, e.other_key) DESC, e.at DESC LIMIT 1";
 
-/// Returns the person to which a split since `since` moved a request's event.
+/// Returns the key of the person to whom a person split since `since` (Unix milliseconds) moved this platform request's event,
+/// or `None` if no split did.
 pub(crate) async fn person_after_split(store: &Store, since: i64, request: &AffectedRequest) -> Result<Option<String>, Error> {
     let args = [since.into(), request.event_id.as_str().into(), request.current_person.as_str().into()];
     Ok(store.read(PERSON_AFTER_SPLIT, &args).await?.first().map(|row| row.text(0)))
@@ -324,7 +332,8 @@ pub(crate) struct VersionKey<'a> {
 
 const FLAG_REQUESTS: &str = "UPDATE service_request SET person = value ->> 2, news = 1 FROM {rows} WHERE object_id = value ->> 0 AND event_id = value ->> 1";
 
-/// Sets the person of requests and flags them for reprocessing, unless they have a newer version.
+/// Sets the applicant's person key on these versions of platform requests, and flags them for reprocessing. Skips a request
+/// that has a newer version.
 pub(crate) async fn set_persons(store: &Store, persons: &BTreeMap<VersionKey<'_>, String>) -> Result<(), Error> {
     let rows = Arg::rows(persons.iter().map(|(key, person)| (key.object_id, key.event_id, person)));
     store.write(FLAG_REQUESTS, &[rows]).await.map(drop)
@@ -384,8 +393,8 @@ const CASES: &str = "WITH today AS (SELECT value, \
      news = 1, words = CASE WHEN service_case.news = 1 AND length(service_case.words) < 4000 \
      THEN service_case.words || excluded.words ELSE excluded.words END WHERE excluded.sequence >= service_case.sequence";
 
-/// Links cases to matters, and returns the number of links written. A citizen with more than `max_matters` open matters
-/// counts as a placeholder.
+/// Links assistance cases and entitlements to the service requests that they answer, and returns the number of links written. A
+/// citizen with more than `max_matters` open service requests counts as a placeholder and gets no new links.
 pub(crate) async fn link_cases(tx: &mut Tx, cases: &[CaseVersion<'_>], max_matters: i64) -> Result<u64, Error> {
     tx.execute(CASES, &[json_rows(cases), max_matters.into()]).await
 }
@@ -415,8 +424,9 @@ const UNLINK_SURPLUS_CASES: &str = "DELETE FROM service_case AS c WHERE c.object
         (SELECT 1 FROM service_case o WHERE o.matter = s.matter AND o.object_id <> s.object_id AND o.status <> 'GONE' \
         AND (o.system = s.system OR m.opened_at <= (SELECT w.opened_at FROM service_matter w WHERE w.id = c.matter))))";
 
-/// Detaches cases, given by object ID, from the matters that they no longer answer. If the batch `has_new_links`, also removes
-/// surplus links.
+/// Detaches source system cases, given by record id, from open service requests if they were deleted or now belong to another
+/// citizen. With `has_new_links`, also unlinks a case from a service request that has another case, if it is the only case of a
+/// different one.
 pub(crate) async fn prune_case_links(
     tx: &mut Tx,
     cases: &BTreeMap<String, LatestCase>,
@@ -437,7 +447,7 @@ pub(crate) struct ChangedCase {
     sequence: i64,
     pub matter: String,
     pub case: Case,
-    /// True if the matter still has any case.
+    /// True if the service request still has any case.
     pub matter_has_case: bool,
 }
 
@@ -447,7 +457,8 @@ const CHANGED_CASES: &str = "SELECT object_id, matter, system, dataset, case_no,
      FROM service_case c \
      WHERE news = 1 AND (said_at, object_id, matter) > ($1, $2, $3) ORDER BY said_at, object_id, matter LIMIT $4";
 
-/// Selects the cases with unprocessed changes, oldest change first.
+/// Returns a paged query for the source system cases that are linked to a service request and have unprocessed changes, oldest
+/// change first.
 pub(crate) fn changed_cases() -> Scan<ChangedCase> {
     let convert = |row: &Row| ChangedCase {
         object_id: row.text(0),
@@ -469,7 +480,7 @@ pub(crate) fn changed_cases() -> Scan<ChangedCase> {
 const MARK_CASES_PROCESSED: &str = "UPDATE service_case SET news = 0 FROM {rows} WHERE object_id = value ->> 0 AND matter = value ->> 1 \
      AND sequence = CAST(value ->> 2 AS BIGINT) AND status = value ->> 3";
 
-/// Marks cases as processed, unless they have changed again.
+/// Marks the changes of these source system cases as applied to their service requests, unless a case has changed again.
 pub(crate) async fn mark_cases_processed(store: &Store, cases: &[ChangedCase]) -> Result<(), Error> {
     let rows: Value = cases.iter().map(|one| json!([one.object_id, one.matter, one.sequence, one.case.status])).collect();
     store.write(MARK_CASES_PROCESSED, &[(&rows).into()]).await.map(drop)
@@ -482,14 +493,14 @@ pub(crate) struct CaseSummary {
     pub status: String,
 }
 
-/// Lists the cases of a matter.
+/// Lists the source system cases (assistance cases or entitlements) linked to the service request with the id `matter`.
 pub(crate) async fn cases_of(store: &Store, matter: &str) -> Result<Vec<CaseSummary>, Error> {
     let sql = "SELECT system, case_no, status FROM service_case WHERE matter = $1 ORDER BY system, case_no";
     let summary = |row: &Row| CaseSummary { system: row.text(0), case_no: row.text(1), status: row.text(2) };
     Ok(store.read(sql, &[matter.into()]).await?.iter().map(summary).collect())
 }
 
-/// A case that has left or rejoined its matter's citizen.
+/// A source system case that no longer belongs to its service request's citizen, or belongs to them again.
 pub(crate) struct MovedCase {
     pub object_id: String,
     matter: String,
@@ -516,7 +527,8 @@ const CASES_MOVED_BY_SPLIT: &str = "SELECT DISTINCT c.object_id, c.matter, c.seq
         AND m.person <> COALESCE((SELECT d.new_key FROM person_redirect d WHERE d.old_key = r.person), r.person) OR EXISTS \
         (SELECT 1 FROM person_event went WHERE went.person_key = r.person AND went.event_id = r.event_id AND went.records = '')))";
 
-/// Returns the cases that splits and merges since `since` have moved.
+/// Returns the source system cases of open service requests that a person split since `since` (Unix milliseconds) moved to
+/// another citizen, and detached cases that belong to the request's citizen again.
 pub(crate) async fn moved_cases(store: &Store, since: i64) -> Result<Vec<MovedCase>, Error> {
     let case = |row: &Row| MovedCase {
         object_id: row.text(0),
@@ -532,7 +544,8 @@ pub(crate) async fn moved_cases(store: &Store, since: i64) -> Result<Vec<MovedCa
 const DETACH_CASES: &str = "UPDATE service_case SET status = 'GONE', said_at = $2, words = 'split ', news = 1 FROM {rows} \
      WHERE object_id = value ->> 0 AND matter = value ->> 1 AND sequence = CAST(value ->> 2 AS BIGINT)";
 
-/// Detaches cases from their matters after a split.
+/// Detaches source system cases from their service requests after a person split moved them to another citizen. Skips a case
+/// that has a newer version.
 pub(crate) async fn detach_cases(store: &Store, cases: &[MovedCase]) -> Result<(), Error> {
     let rows = Arg::rows(cases.iter().map(|case| (&case.object_id, &case.matter, case.sequence)));
     store.write(DETACH_CASES, &[rows, clock::millis().into()]).await.map(drop)
@@ -551,7 +564,8 @@ const RESTORE_CASES: &str = "UPDATE service_case SET status = value ->> 2, seque
      WHERE object_id = value ->> 0 AND matter = value ->> 1 AND words = 'split ' AND EXISTS (SELECT 1 FROM fact f \
         WHERE f.object_id = value ->> 0 AND f.sequence = CAST(value ->> 3 AS BIGINT) AND f.deleted = 0)";
 
-/// Attaches cases to their matters again, unless they have a newer version.
+/// Reattaches to their service requests the source system cases that a person split had detached. Skips a case that has a newer
+/// version or was deleted.
 pub(crate) async fn restore_cases(store: &Store, cases: &[RestoredCase]) -> Result<(), Error> {
     let rows = Arg::rows(cases.iter().map(|one| (&one.case.object_id, &one.case.matter, &one.status, one.sequence, one.at)));
     store.write(RESTORE_CASES, &[rows]).await.map(drop)
@@ -564,7 +578,8 @@ pub struct MatterRecord {
     pub system: String,
 }
 
-/// Returns the oldest `limit` records of a service request.
+/// Returns the event id, record id and source system of the oldest `limit` platform requests in the service request with the id
+/// `matter`.
 ///
 /// # Errors
 /// The database failed.

@@ -13,10 +13,11 @@ use crate::{
 use db::Error;
 use model::china::keyed_hash::KeyedHash;
 
-/// Builds the notifications for a change to a matter.
+/// Builds the outbox notifications that tell the department and the citizen-facing platforms about a change to a service
+/// request. `before` is `None` for a new one.
 ///
-/// Sequences are offset by `restored`, the time of the last database restore in milliseconds (or 0). Partners know versions
-/// that the restore has lost, and would ignore a new step with the same sequence and delivery ID.
+/// Version numbers are offset by `restored`, the time of the last database restore in milliseconds (or 0). Partners know
+/// versions that the restore has lost, and would ignore a new step with the same version number and delivery ID.
 pub(super) fn entries_for_change(
     work: &UnitOfWork<'_>,
     before: Option<&Matter>,
@@ -71,7 +72,8 @@ pub(super) fn entries_for_change(
     Ok(entries)
 }
 
-/// Builds the record for the department: the applicant, form and materials from all platforms, plus the matter's status.
+/// Builds the `service-request` record for the responsible department: the applicant, form and materials from all linked
+/// platform requests, plus the current status.
 fn department_record(work: &UnitOfWork<'_>, matter: &Matter) -> Result<Value, Error> {
     let mut record = Map::new();
     for request in work.requests_of(&matter.id) {
@@ -90,7 +92,8 @@ fn department_record(work: &UnitOfWork<'_>, matter: &Matter) -> Result<Value, Er
     Ok(with_status(record, matter))
 }
 
-/// Computes the hash for [`Matter::applicant_hash`].
+/// Returns a keyed hash of the service request's id and its applicant's name and resident ID number, which is stored to detect
+/// later corrections.
 pub(super) fn applicant_hash(work: &UnitOfWork<'_>, matter: &Matter) -> Result<String, Error> {
     let record = department_record(work, matter)?;
     let named = json!([matter.id, record["applicant_name"], record["applicant_id_number"]]);

@@ -20,11 +20,12 @@ use ledger::actor::Actor;
 use model::clock;
 use versions::facts::alert::{self, Alert};
 
-/// The name of the alert rule for overdue matters.
+/// The name of the alert rule for overdue service requests.
 const OVERDUE: &str = "service-overdue";
 
 impl UnitOfWork<'_> {
-    /// Assigns each accepted matter that has no partner yet to its department's partner.
+    /// Assigns each accepted service request that has no partner yet to the partner of its department, if there is one, and
+    /// changes `ACCEPTED` to `DISPATCHED`.
     fn dispatch(&mut self) {
         let (agreements, today) = (&self.services.agreements, clock::today());
         for matter in self.matters.values_mut() {
@@ -42,7 +43,8 @@ impl UnitOfWork<'_> {
         }
     }
 
-    /// Recomputes the applicant hash of open matters whose requests have changed or moved.
+    /// Recomputes the hash of the applicant's name and ID number, which detects corrections, for open service requests whose
+    /// platform requests have changed or moved.
     fn update_applicant_hashes(&mut self) -> Result<(), Error> {
         let requests = self.processing.keys().chain(&self.relinked).filter_map(|id| self.requests.get(id));
         let concerned: BTreeSet<String> = requests.map(|one| one.matter.clone()).collect();
@@ -54,7 +56,8 @@ impl UnitOfWork<'_> {
         Ok(())
     }
 
-    /// Saves the changes and their outbox notifications.
+    /// Dispatches accepted service requests, then saves all changed service requests and platform requests with their outbox
+    /// notifications and overdue alerts in one transaction.
     ///
     /// # Errors
     /// The database failed, or another process has changed one of the matters or requests. Nothing is written then.
@@ -117,7 +120,8 @@ impl UnitOfWork<'_> {
         requests::apply_changes(tx, &changes).await
     }
 
-    /// Returns the requests whose score was given after an ending that is only being reported now.
+    /// Returns the ids of the platform requests that already carry a citizen's score for a service request whose earlier
+    /// completion or rejection is only being reported now. They must be processed again to apply the score.
     fn scored_requests(&self, changed: &[Matter]) -> Vec<&str> {
         let was_open = |one: &&Matter| self.before.get(&one.id).is_some_and(Matter::is_open);
         let mut scored = Vec::new();
@@ -131,8 +135,8 @@ impl UnitOfWork<'_> {
         scored
     }
 
-    /// Raises an alert for the subdistrict for each overdue matter. Clears it when the matter ends or turns out to have been
-    /// suspended in time.
+    /// Raises an alert for the subdistrict for each overdue service request among `changed`. Clears the alert when the request
+    /// ends or turns out to have been suspended in time.
     async fn alerts(&self, tx: &mut Tx, changed: &[Matter]) -> Result<(), Error> {
         let is_late = |one: &Matter| one.escalated_at > 0;
         let concerned = changed.iter().filter(|one| is_late(one) || self.before.get(&one.id).is_some_and(is_late));

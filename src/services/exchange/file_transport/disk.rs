@@ -16,8 +16,9 @@ use verification::files::FOLDER_UNAVAILABLE;
 /// Timeout for a listing, or for reading or writing one file.
 const DISK_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Runs a blocking operation on a dedicated thread with a timeout, because a network share can hang. Only one call per folder
-/// runs at a time, so a retry cannot write to a file that a timed-out call is still writing.
+/// Runs a blocking operation on a bank's folder in a dedicated thread, and fails with `FOLDER_UNAVAILABLE` on an I/O error or
+/// timeout, because a network share can hang. Only one call per folder runs at a time, so a retry cannot write to a file that a
+/// timed-out call is still writing.
 pub(super) async fn on_disk<T: Send + 'static>(
     folder: &Path,
     work: impl FnOnce() -> std::io::Result<T> + Send + 'static,

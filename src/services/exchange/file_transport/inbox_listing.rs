@@ -37,7 +37,8 @@ pub(super) fn finished(name: &str) -> bool {
 }
 
 impl InboxListing {
-    /// Records a new listing. Returns whether a file has just become stuck.
+    /// Replaces the tracked files of a bank's `in` directory with a new listing taken at `now` (Unix seconds). Returns whether
+    /// a file has just become stuck, meaning unchanged and still present after `STUCK_AFTER_SECS`.
     pub(super) fn update_listing(&mut self, listing: impl Iterator<Item = (String, Stamp)>, now: i64) -> bool {
         let previous = std::mem::take(&mut self.files);
         let is_first = !std::mem::replace(&mut self.has_listed, true);
@@ -63,16 +64,16 @@ impl InboxListing {
         newly_stuck
     }
 
-    /// Returns the finished files that are not being skipped, ordered by modification time. The name is not enough, because
-    /// the later of two answers may be in the file with the lower number.
+    /// Returns the names of the bank's `.ACK`, `.RSP` and `.ERR` files that are not being skipped, ordered by modification
+    /// time. The name is not enough, because the later of two answers may be in the file with the lower number.
     pub(super) fn finished(&self) -> Vec<String> {
         let mut files: Vec<_> = self.files.iter().filter(|(name, file)| finished(name) && file.skipped_at.is_none()).collect();
         files.sort_by_cached_key(|(name, file)| (file.stamp.1, name.to_ascii_uppercase()));
         files.into_iter().map(|(name, _)| name.clone()).collect()
     }
 
-    /// Excludes a file from the finished files for a while. A rejected file stays until its sender removes it, and each read
-    /// may cost an SFTP login.
+    /// Excludes a completely written file from the files to read for `STUCK_AFTER_SECS`, or until it changes. A rejected file
+    /// stays until its sender removes it, and each read may cost an SFTP login.
     pub(super) fn skip_for_now(&mut self, name: &str, now: i64) {
         if let Some(file) = self.files.get_mut(name).filter(|file| file.at_rest) {
             file.skipped_at = Some(now);

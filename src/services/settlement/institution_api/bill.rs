@@ -24,7 +24,8 @@ use crate::{
 use errors::Fault;
 use model::{china::date, clock};
 
-/// Returns the allowed fields of a bill other than its amounts. `aid_pay` and `personal_pay` only echo the pre-settlement.
+/// Returns the names of the fields that a medical bill may have besides its amounts. `aid_pay` and `personal_pay` only echo the
+/// pre-settlement.
 fn non_amount_fields() -> Vec<&'static str> {
     [&VISIT[..], &["seq", "offline", "aid_pay", "personal_pay", "input"][..]].concat()
 }
@@ -54,8 +55,8 @@ impl InstitutionApi {
         Ok(to_json(&self.find_own_settlement(caller, params, field).await?))
     }
 
-    /// Finds the caller's settlement by the number or key in `field`. Another institution's settlement is reported as not
-    /// found.
+    /// Finds the calling institution's settlement by the settlement number or idempotency key in `params[field]`. Another
+    /// institution's settlement is reported as not found.
     pub(super) async fn find_own_settlement(
         &self,
         caller: &Caller,
@@ -69,7 +70,9 @@ impl InstitutionApi {
         })
     }
 
-    /// Builds a settlement request from a bill and the patient data of its registered visit.
+    /// Builds a medical aid settlement request from the bill in `params` and the patient data of its visit. An outpatient or
+    /// pharmacy visit is registered if necessary. `settles` is `false` for a pre-settlement, which computes the aid without
+    /// paying it.
     async fn request(&self, caller: &Caller, params: &Map<String, Value>, settles: bool) -> Result<SettlementRequest, Error> {
         let (amounts, seq) = (BillAmounts::of_bill(params, &non_amount_fields())?, ordinal(params, "seq")?);
         let visit = self.find_or_register_visit(caller, params, settles.then_some(seq)).await?;
@@ -100,8 +103,9 @@ impl InstitutionApi {
         })
     }
 
-    /// Finds the bill's visit and checks that the bill matches it. Outpatient and pharmacy visits are registered here if
-    /// necessary. `settled_as` is the bill's `seq` when settling, and `None` when pre-settling.
+    /// Finds the registered visit of the bill in `params`, and checks that patient, service and date match it. Outpatient and
+    /// pharmacy visits are registered here if necessary. `settled_as` is the bill's `seq` when settling, and `None` when
+    /// pre-settling.
     async fn find_or_register_visit(
         &self,
         caller: &Caller,
@@ -157,7 +161,8 @@ impl InstitutionApi {
     }
 }
 
-/// Returns the admission dates given in a bill.
+/// Returns the dates in a bill's `admit_date` field: none if it is absent or blank, and several if it is an array. Fails only
+/// for an invalid string.
 fn admission_dates(params: &Map<String, Value>) -> Result<Vec<Date>, Fault> {
     if optional_text(params, "admit_date").is_some() {
         return Ok(vec![day_or_today(params, "admit_date")?]);
@@ -178,8 +183,8 @@ pub(super) fn discharge_date(params: &Map<String, Value>, admitted: Date) -> Res
     Ok(Some(discharged))
 }
 
-/// Returns the values of a field that holds a number or an array instead of a string, so that they can still be compared with
-/// the visit.
+/// Returns as strings the values of a request field that holds a number or an array instead of a string, so that they can still
+/// be compared with the registered visit. Returns none for any other type.
 fn non_string_values(params: &Map<String, Value>, field: &str) -> Vec<String> {
     match params.get(field) {
         Some(Value::Number(number)) => vec![to_decimal_string(number)],
@@ -188,8 +193,8 @@ fn non_string_values(params: &Map<String, Value>, field: &str) -> Vec<String> {
     }
 }
 
-/// Returns whether an ID number is not the patient's. Floating point corrupts the last digits, so an invalid number is
-/// compared by region and birth date only.
+/// Returns whether the resident ID number `candidate` differs from that of the `patient`. Floating point corrupts the last
+/// digits, so an invalid number is compared by region and birth date only, and `0` matches anyone.
 fn is_other_id_number(candidate: &str, patient: &str) -> bool {
     let is_rounded = candidate == "0" || candidate.get(..14) == patient.get(..14);
     normalize_id_number(candidate).map_or(!is_rounded, |number| number != patient)
@@ -213,7 +218,8 @@ pub fn reject_partial_reversal(params: &Map<String, Value>, settlement: &Settlem
     Ok(())
 }
 
-/// Finishes a pre-settlement response. Removes the cap for pharmacies, which must not learn which rule applies to a buyer.
+/// Adapts a pre-settlement response for the institution: sets its state to `PRESETTLED` if it has no settlement number, and
+/// removes the annual cap for pharmacies, which must not learn which rule applies to a buyer.
 fn presettlement_view(mut response: Value, service: &str) -> Value {
     if service == "pharmacy"
         && let Some(fields) = response.as_object_mut()

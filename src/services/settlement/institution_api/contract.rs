@@ -80,7 +80,8 @@ pub async fn contracts_ending(
 }
 
 impl InstitutionApi {
-    /// Returns the caller's contract, or an error if it is not valid on `day`.
+    /// Returns the calling hospital's or pharmacy's contract to settle medical aid, or an error if it has none that is valid on
+    /// `day`.
     pub(crate) async fn contract(&self, caller: &Caller, day: Date) -> Result<Contract, Error> {
         let found = self.contract_of(&caller.institution).await?;
         let no_contract =
@@ -104,7 +105,8 @@ impl InstitutionApi {
         Ok(found)
     }
 
-    /// Returns the contract for a batch that first arrived at time `at`.
+    /// Returns a pharmacy's contract for a batch of offline sales that first arrived at `at` (Unix milliseconds), or `None` if
+    /// the institution is unknown.
     ///
     /// From a record written later, only the contract dates are used, because the pharmacy may have closed since. A pharmacy
     /// that was suspended at that time is still not paid.
@@ -115,8 +117,9 @@ impl InstitutionApi {
         }
     }
 
-    /// Returns the newest contract recorded after `at`. The sequence, normally the source's timestamp, must be later too,
-    /// because old versions are stored again after a restore.
+    /// Returns the contract from the institution's newest record stored after `at` (Unix milliseconds), or `None` if there is
+    /// none. The record's version number, normally the source's timestamp, must be later too, because old versions are stored
+    /// again after a restore.
     async fn recorded_after(&self, institution: &str, at: i64) -> Result<Option<Contract>, Error> {
         let encrypted = facts::institution_bodies_after(&self.settlements.store, institution, at).await?;
         let bodies: Vec<_> =

@@ -35,7 +35,8 @@ impl InstitutionApi {
         Ok(json!({ "institution": caller.institution, "date": date, "count": lines.len(), "aid_sum": sum, "lines": lines }))
     }
 
-    /// Reconciles the institution's list for a day. Differences stay open until one side resolves them.
+    /// Compares the calling institution's own list of a day's settlements with the hub's, and returns the reconciliation
+    /// report. Differences stay open until one side resolves them.
     pub(super) async fn check_day(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let date = clock::iso_date(day(params, "date")?);
         let lines = params.get("lines").cloned().unwrap_or_default();

@@ -40,8 +40,9 @@ impl InstitutionApi {
         Ok(to_json(&response))
     }
 
-    /// Looks up the patient's eligibility on a date. For a pharmacy, a category without pharmacy aid is treated as no
-    /// category, because any other response would reveal that the buyer receives aid.
+    /// Returns the normalized resident ID number from `params` and that patient's eligibility for medical aid on a date. For a
+    /// pharmacy, a category without pharmacy aid is treated as no category, because any other response would reveal that the
+    /// buyer receives aid.
     pub(super) async fn look_up(
         &self,
         contract: &Contract,
@@ -57,8 +58,8 @@ impl InstitutionApi {
         Ok((number, snapshot))
     }
 
-    /// Counts an ID number, known or not, towards the institution's daily lookup limit. The limit exists because nothing
-    /// proves that the patient is present.
+    /// Counts a resident ID number, known or not, towards the institution's daily limit of person lookups, and fails if that is
+    /// exceeded. The limit exists because nothing proves that the patient is present.
     pub(super) async fn enforce_lookup_limit(&self, caller: &Caller, number: &str) -> Result<(), Error> {
         let Some(limit) = caller.persons_per_day else { return Ok(()) };
         let requester = format!("{}:{}", caller.partner, caller.institution);
@@ -76,8 +77,8 @@ impl InstitutionApi {
         Ok(())
     }
 
-    /// Logs in the ledger that an institution looked up a person. Call it before responding, because even a rejection
-    /// discloses information.
+    /// Logs in the ledger that an institution looked up a person's eligibility, unless the person is unknown. Call it before
+    /// responding, because even a rejection discloses information.
     pub(super) async fn log_disclosure(&self, caller: &Caller, snapshot: &Snapshot) -> Result<(), Error> {
         if snapshot.person.is_empty() {
             return Ok(());
@@ -89,8 +90,8 @@ impl InstitutionApi {
         Ok(())
     }
 
-    /// Logs disclosures in the ledger chain `name`, and returns whether any was new. Call it last in the transaction, because
-    /// it blocks other writers of that chain until commit.
+    /// Logs in the ledger chain `name` that an institution learned these persons' eligibility, once per person and day. Returns
+    /// whether any entry was new. Call it last in the transaction, because it blocks other writers of that chain until commit.
     pub(super) async fn log_disclosures_in(
         &self,
         tx: &mut Tx,
@@ -123,8 +124,9 @@ impl InstitutionApi {
     }
 }
 
-/// Chooses the field with the date to check: `date`, or else `admit_date` as in all other calls. Systems send blanks, zeros,
-/// `null` or their calendar's minimum or maximum for "not yet admitted".
+/// Returns the name of the field that holds the date of an eligibility check: `date`, or else `admit_date`, as in all other
+/// calls, if that is a real date. Systems send blanks, zeros, `null` or their calendar's minimum or maximum for "not yet
+/// admitted".
 fn day_field(params: &Map<String, Value>) -> &'static str {
     let is_end = |text: &str| ["0001", "1753", "1899", "1900", "1970", "9999"].iter().any(|year| text.starts_with(year));
     let is_day = |text: &str| !is_end(text) && text.contains(|c: char| c.is_numeric() && c != '0');

@@ -60,7 +60,8 @@ impl InstitutionApi {
     }
 }
 
-/// Validates an expense line and returns its amount.
+/// Validates one itemized line of a medical bill and returns its amount in yuan. `index` is its position in the upload, for the
+/// error's JSON pointer.
 fn amount_of(line: &Value, index: usize) -> Result<Decimal, Fault> {
     let at = |mut fault: Fault| {
         let field = fault.place.pointer.take().unwrap_or_default();

@@ -55,8 +55,8 @@ pub(super) fn check(call: InstitutionCall, params: &Map<String, Value>) -> Resul
     Err(fault.suggest_closest(name, allowed.iter().copied(), "docs/settlement.md lists the fields"))
 }
 
-/// Returns a copy of the call with the service name replaced by its code, or `None` if there is nothing to replace. Rules,
-/// visits and caps only use codes.
+/// Returns a copy of the call's parameters with the name of the medical `service` replaced by its code, or `None` if there is
+/// nothing to replace. Rules, visits and caps only use codes.
 pub(super) fn coded(params: &Map<String, Value>) -> Option<Map<String, Value>> {
     let name = params.get("service")?.as_str()?;
     let code = crate::policy::resolve_code("med_service", name.trim(), "/service").ok().filter(|code| code != name)?;

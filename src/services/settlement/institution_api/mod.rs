@@ -32,7 +32,7 @@ pub use contract::contracts_ending;
 use errors::Fault;
 use model::{china::date, clock};
 
-/// Default page size for statements.
+/// Default page size for monthly payment statements.
 const STATEMENTS_PAGE: u16 = 500;
 /// Capacity of the cache of offline eligibility lists, at about 25 bytes per person. It fits all counties of a province,
 /// because each list takes seconds to build.
@@ -92,7 +92,7 @@ impl InstitutionCall {
         ("confirm", Self::Confirm),
     ];
 
-    /// Finds an operation by name.
+    /// Finds a settlement API operation by the name that hospital systems use for it, such as `preSettle`.
     pub fn named(name: &str) -> Option<Self> {
         Self::NAMES.iter().find(|(known, _)| *known == name).map(|(_, call)| *call)
     }
@@ -120,21 +120,21 @@ pub struct InstitutionApi {
 }
 
 impl InstitutionApi {
-    /// Creates the API. A visit or offline sale must first be submitted within `bill_days` of its date, where 0 means no
-    /// limit.
+    /// Creates the medical aid settlement API for hospitals and pharmacies. A visit or offline sale must first be submitted
+    /// within `bill_days` days of its date, where 0 means no limit.
     pub fn new(settlements: SettlementService, bill_days: u16) -> Self {
         let contracts = Cache::builder().max_capacity(20_000).time_to_live(CACHE_TTL).build();
         let lists = Cache::builder().max_capacity(LIST_CACHE_CAPACITY).time_to_live(CACHE_TTL * 10).build();
         Self { settlements, bill_days, contracts, lists }
     }
 
-    /// Returns whether a bill's date is older than `bill_days`. That date determines the cap and the entitlement, and the hub
-    /// cannot verify it.
+    /// Returns whether a bill's date is more than `bill_days` days ago. Always `false` if `bill_days` is 0. That date
+    /// determines the annual aid cap and the entitlement, and the hub cannot verify it.
     fn is_too_old(&self, day: Date) -> bool {
         self.bill_days > 0 && (clock::today() - day).whole_days() > i64::from(self.bill_days)
     }
 
-    /// Executes one call for an institution.
+    /// Runs one settlement API operation for the calling hospital or pharmacy, and returns its JSON response.
     ///
     /// # Errors
     /// The call was rejected, with a JSON pointer into `params`. If the outcome is unknown, query by idempotency key.
@@ -167,7 +167,8 @@ impl InstitutionApi {
         }
     }
 
-    /// Returns one page of statements. `limit` is only read as a JSON number, so SOAP callers always get the default size.
+    /// Returns one page of the monthly statements of what counties owe the calling institution, with the `next` cursor. `limit`
+    /// is only read as a JSON number, so SOAP callers always get the default size.
     async fn statements(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let limit =
             params.get("limit").and_then(Value::as_u64).and_then(|limit| u16::try_from(limit).ok()).unwrap_or(STATEMENTS_PAGE);

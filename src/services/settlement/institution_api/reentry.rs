@@ -24,8 +24,8 @@ use errors::Fault;
 use model::{china::resident_id::ResidentId, clock};
 
 impl InstitutionApi {
-    /// Re-enters a lost settlement and its visit under the original date, provided that the computed aid equals the `aid_pay`
-    /// that was paid. Idempotent, even after a reversal.
+    /// Re-enters a medical aid settlement and its visit that a database restore has lost, under the original date, provided
+    /// that the computed aid equals the `aid_pay` that was paid. Idempotent, even after a reversal.
     ///
     /// # Errors
     /// The computed aid differs, or `SettlementService::settle` fails.
@@ -67,8 +67,8 @@ impl InstitutionApi {
         Ok(settlement)
     }
 
-    /// Re-enters a lost batch of offline sales as of its `sent_at`. If it counted as received today, all sales since the
-    /// backup would share one person's limit between two synchronisations.
+    /// Re-enters a batch of offline pharmacy sales that a database restore has lost, as of its `sent_at`. If it counted as
+    /// received today, all sales since the backup would share one person's limit between two synchronisations.
     ///
     /// # Errors
     /// The same as for a batch from the terminal itself.
@@ -88,8 +88,8 @@ impl InstitutionApi {
         Box::pin(self.till_sales(&caller, params, Some(sent))).await
     }
 
-    /// Parses a bill that an officer enters, including category and division. Rejects a visit number that belongs to another
-    /// patient or to an offline sale.
+    /// Builds a settlement request from a bill that an officer enters, including the patient's category and division. Rejects a
+    /// new visit number that belongs to another patient or to an offline sale, or that is a resident ID number.
     ///
     /// # Errors
     /// The bill is invalid, or the database failed.
@@ -111,8 +111,9 @@ impl InstitutionApi {
         Ok(request)
     }
 
-    /// Loads a patient's visit. Fails if the visit number belongs to another patient, whose visit would be marked as settled
-    /// and whose own bill would be rejected.
+    /// Loads the institution's visit `visit_no` of the patient with the resident ID `number`, or `None` if it is unknown or
+    /// cancelled. Fails if the visit belongs to another patient, whose visit would be marked as settled and whose own bill
+    /// would be rejected.
     async fn visit_of(&self, caller: &Caller, visit_no: &str, number: &str) -> Result<Option<Visit>, Error> {
         let visit = self.visit(caller, visit_no).await?.filter(|visit| visit.state != "CANCELLED");
         if visit.as_ref().is_some_and(|visit| visit.number != number) {
@@ -122,13 +123,13 @@ impl InstitutionApi {
         Ok(visit)
     }
 
-    /// Returns the partner of a currently or formerly connected institution.
+    /// Returns the slug of the partner through which a hospital or pharmacy is or was connected, or `None` if there is none.
     pub(super) async fn partner_of(&self, institution: &str) -> Result<Option<String>, Error> {
         Ok(visits::partner_of(&self.settlements.store, institution).await?)
     }
 
-    /// Reconstructs the original request. Missing fields come from the visit, or else from the patient's records on the
-    /// admission date.
+    /// Reconstructs the settlement request of a lost settlement from the bill that an officer enters. A missing category or
+    /// division comes from the registered visit, or else from the patient's records on the admission date.
     async fn reconstruct_request(&self, params: &Map<String, Value>) -> Result<SettlementRequest, Error> {
         let caller = Caller { institution: text(params, "institution")?, partner: String::new(), persons_per_day: None };
         let (admitted, service) = (day(params, "admit_date")?, text(params, "service")?);
@@ -162,7 +163,8 @@ impl InstitutionApi {
         Ok(SettlementRequest { person_key, offline: false, details: all, ..request })
     }
 
-    /// Stores the visit as it was settled. An institution's retry is built from it and must have the same content.
+    /// Stores the visit of a re-entered settlement as `SETTLED`, replacing any visit with its number. An institution's retry is
+    /// built from it and must have the same content.
     async fn store_settled_visit(&self, request: SettlementRequest) -> Result<(), Error> {
         let visit = Visit {
             visit_no: request.visit_no,
@@ -183,8 +185,8 @@ impl InstitutionApi {
     }
 }
 
-/// Rejects the visit number of an offline sale. Its terminal would find the key taken, and its whole batch would fail on every
-/// retry.
+/// Rejects a visit number that has the prefix reserved for offline pharmacy sales. The terminal would find the idempotency key
+/// taken, and its whole batch would fail on every retry.
 fn reject_offline_visit_no(visit_no: &str) -> Result<(), Fault> {
     if visit_no.starts_with(OFFLINE_VISIT_PREFIX) {
         return Err(invalid_field("visit_no", "a visit that is not an offline sale (use `reenterSales` for those)"));

@@ -41,7 +41,7 @@ pub(super) struct Visit {
 }
 
 impl Visit {
-    /// Returns whether this visit has the call's patient and the given service and date.
+    /// Returns whether this visit is for the patient whose `id_number` is in `params`, and has this service and admission date.
     fn is_of(&self, params: &Map<String, Value>, service: &str, admitted: Date) -> bool {
         let number = params.get("id_number").and_then(Value::as_str).and_then(|number| normalize_id_number(number.trim()).ok());
         number.as_ref() == Some(&self.number) && self.service == service && self.admitted == admitted
@@ -52,7 +52,8 @@ impl Visit {
 pub(super) const OFFLINE_VISIT_PREFIX: &str = "OFFLINE-";
 
 impl InstitutionApi {
-    /// Registers an admission, which fixes the patient's category as of that date. Idempotent.
+    /// Registers a patient's admission to a hospital or pharmacy, which fixes the patient's medical aid category as of that
+    /// date. Idempotent.
     pub(super) async fn register(&self, caller: &Caller, params: &Map<String, Value>) -> Result<Value, Error> {
         let admitted = day(params, "admit_date")?;
         let (visit, repeated) = match self.existing_registration(caller, params, admitted).await? {
@@ -80,8 +81,8 @@ impl InstitutionApi {
         self.call(&Caller { institution, partner, persons_per_day: None }, InstitutionCall::Register, params).await
     }
 
-    /// Returns the visit if this same admission is already registered. It is not validated again, because a rejection would
-    /// make the hospital charge in full while the stay is open.
+    /// Returns the uncancelled visit with the same number, patient, service and date if it is already registered, otherwise
+    /// `None`. It is not validated again, because a rejection would make the hospital charge in full while the stay is open.
     async fn existing_registration(
         &self,
         caller: &Caller,
@@ -96,7 +97,8 @@ impl InstitutionApi {
         Ok(visit.filter(|visit| visit.state != "CANCELLED" && visit.is_of(params, &service, admitted)))
     }
 
-    /// Checks eligibility and registers a visit. Also returns whether it already existed.
+    /// Checks that the patient is entitled to medical aid on the admission date, and registers the visit. Returns the visit,
+    /// and `true` if it was already registered.
     pub(super) async fn admit(
         &self,
         caller: &Caller,
@@ -140,7 +142,7 @@ impl InstitutionApi {
         self.store_visit(caller, visit).await
     }
 
-    /// Rejects a visit that is submitted too late.
+    /// Rejects a visit whose admission date is more than `bill_days` days ago.
     ///
     /// A known visit always passes, so that retries work. So does a cancelled visit that is registered again to correct its
     /// category or county, but only with the same patient, service and date.
@@ -226,7 +228,8 @@ impl InstitutionApi {
         self.decrypt_visit(visits::find(&self.settlements.store, visit_key(caller, visit_no)).await?)
     }
 
-    /// Returns whether an earlier response to a registration or cancellation still describes the visit.
+    /// Returns whether an earlier `response` to the registration or cancellation in `params` still describes the stored visit.
+    /// Also returns `true` if no such visit is stored.
     ///
     /// # Errors
     /// The database failed.
@@ -275,8 +278,8 @@ fn visit_key<'a>(caller: &'a Caller, visit_no: &'a str) -> VisitKey<'a> {
     VisitKey { institution: &caller.institution, visit_no }
 }
 
-/// Validates a visit number. It must not be an ID number, because it is stored and published unencrypted, including in the
-/// idempotency key.
+/// Validates an institution's visit number: at most 30 letters, digits and hyphens, without the prefix of offline sales. It
+/// must not be a resident ID number, because it is stored and published unencrypted, including in the idempotency key.
 pub(super) fn check_number(visit_no: &str) -> Result<(), Fault> {
     let plain = visit_no.len() <= 30 && visit_no.bytes().all(|c| c.is_ascii_alphanumeric() || c == b'-');
     if !plain || ResidentId::parse(visit_no).is_ok() || visit_no.starts_with(OFFLINE_VISIT_PREFIX) {

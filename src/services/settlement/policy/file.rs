@@ -169,7 +169,8 @@ fn codes(category: &str, service: &str, at: &str) -> Result<(String, String), Fa
     Ok((category, service))
 }
 
-/// Parses reimbursement bands. Upper bounds must increase, only the last band is unbounded, and ratios are between 0 and 1.
+/// Parses a rule's reimbursement bands, each an upper bound in yuan and the ratio that is paid. Upper bounds must increase,
+/// only the last band is unbounded, and ratios are between 0 and 1. `at` is the rule's JSON pointer.
 fn bands(form: &[(Option<Number>, Number)], at: &str) -> Result<Vec<Band>, Fault> {
     let pointer = format!("{at}/bands");
     let bad = |message: &str| Fault::new(BAD_POLICY, message.to_owned()).at_pointer(pointer.clone());
@@ -188,8 +189,9 @@ fn bands(form: &[(Option<Number>, Number)], at: &str) -> Result<Vec<Band>, Fault
     }
 }
 
-/// Checks that no two rules, and no two overrides, apply to the same thing on the same day. An override may be repeated with
-/// identical figures under a county's old and new code.
+/// Checks that no two rules, and no two overrides of one division, apply to the same patient category and service on the same
+/// day. With `successors`, a county's old and new code are one division, and an override may be repeated under both with
+/// identical figures.
 fn check_no_overlaps(rules: &[RuleEntry], overrides: &[Override], successors: bool) -> Result<(), Fault> {
     let clash = |list: &str, at: usize, hint: &str| {
         let fault = Fault::new(BAD_POLICY, "two entries apply to the same category and service on the same day");

@@ -66,7 +66,8 @@ struct Override {
 }
 
 impl Override {
-    /// Returns the division's code prefix. With `successors`, a county's prefix is the code that it had in `year`.
+    /// Returns the code prefix of the division to which this policy override applies. With `successors`, which treats a
+    /// county's old and new codes as equal, a county's prefix is the code that it had in `year`.
     fn prefix(&self, successors: bool, year: i32) -> &str {
         let digits = division::stem(&self.division);
         if successors && digits.len() == 6 { division::stem_in(digits, year) } else { digits }
@@ -134,13 +135,13 @@ impl Policy {
         file::parse(text)
     }
 
-    /// Returns the services that have at least one rule.
+    /// Returns the codes of the medical services, such as `pharmacy`, that have at least one aid rule.
     pub fn services(&self) -> std::collections::BTreeSet<&str> {
         self.rules.iter().map(|rule| rule.service.as_str()).collect()
     }
 
-    /// Returns whether this is the shipped example, whose rules are assumptions. The department adopts them by setting its
-    /// own version.
+    /// Returns whether this is the example medical aid policy shipped with the hub, whose rules are assumptions. The civil
+    /// affairs department adopts them by setting its own `version`.
     pub fn is_example(&self) -> bool {
         Self::built_in().is_ok_and(|example| example.version == self.version && example.rules == self.rules)
     }
@@ -170,8 +171,8 @@ impl Policy {
         }
     }
 
-    /// Resolves the rule for a category and service on the admission date, applying the overrides of the division `home` and
-    /// its parents.
+    /// Returns the medical aid rule (deductible, ratios and annual cap) for a patient category and service on the admission
+    /// date `on`, with the overrides of the patient's `home` division and its parents applied.
     ///
     /// # Errors
     /// A code or the division is unknown, or no rule is in force on that date.
@@ -201,7 +202,8 @@ impl Policy {
         Ok(rule)
     }
 
-    /// Returns the overrides that apply to a division, with the prefecture's before the county's.
+    /// Returns the local changes to the rule for a patient category and service that are in force in the `home` division on a
+    /// date, with the prefecture's before the county's. Returns none without `home`.
     fn overrides_of(&self, category: &str, service: &str, home: Option<&str>, on: Date) -> Vec<&Override> {
         let Some(home) = home else { return Vec::new() };
         let county = if self.successors { division::stem_in(&home[..6], on.year()) } else { home };
@@ -230,7 +232,8 @@ impl Policy {
         }
     }
 
-    /// Picks the category with the highest priority among a person's categories.
+    /// Returns the one of a patient's medical aid categories that has the highest priority in the policy, or `None` if the
+    /// policy ranks none of them.
     pub fn highest_priority<'a>(&self, categories: &[&'a str]) -> Option<&'a str> {
         self.priority.iter().find_map(|first| categories.iter().copied().find(|category| category == first))
     }

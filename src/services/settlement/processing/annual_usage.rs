@@ -10,7 +10,8 @@ use identity::index::zero_numbers;
 use identity::repository::persons;
 
 impl SettlementService {
-    /// For each ID number, returns the hashes of all ID numbers of that person, sorted in lock order.
+    /// For each resident ID number, returns the hashes of all ID numbers of that person, sorted in lock order. They are the
+    /// keys of the person's annual aid usage rows.
     pub(crate) async fn usage_row_keys(&self, numbers: &[&str]) -> Result<Vec<Vec<String>>, Error> {
         let identity = &self.register.identity;
         let hashes: Vec<String> = numbers.iter().map(|number| identity.number_hash(number)).collect();
@@ -33,7 +34,8 @@ impl SettlementService {
         Ok(holders)
     }
 
-    /// Returns the keys of all `aid_year` rows that count towards a request's cap.
+    /// Returns the keys of all annual usage rows (`aid_year`) that count towards the patient's cap for this request's year and
+    /// service: one for each of the patient's ID numbers.
     pub(super) async fn year_keys(&self, request: &SettlementRequest) -> Result<Vec<UsageKey>, Error> {
         let key = |person: String| UsageKey { person, year: request.year(), service: request.service.clone() };
         let names = match Box::pin(self.usage_row_keys_by_person(request)).await? {
@@ -43,8 +45,9 @@ impl SettlementService {
         Ok(names.into_iter().map(key).collect())
     }
 
-    /// Finds the usage rows by person key when the request's ID number ends in 000, because that number no longer resolves if
-    /// the person has got another since admission. Returns them only if they include that number's own row.
+    /// Finds the hashes of all the patient's ID numbers by person key when the request's resident ID number ends in 000,
+    /// because that number no longer finds a person who has got another since admission. Returns `None` for other numbers, or
+    /// if the hashes do not include this number's own.
     async fn usage_row_keys_by_person(&self, request: &SettlementRequest) -> Result<Option<Vec<String>>, Error> {
         if request.person_key.is_empty() || !request.person.ends_with("000") {
             return Ok(None);
@@ -60,7 +63,7 @@ impl SettlementService {
         Ok(None)
     }
 
-    /// Returns the person's annual usage without locking.
+    /// Returns the aid and deductible that the patient has already used for this request's year and service, without locking.
     pub(super) async fn used(&self, request: &SettlementRequest) -> Result<YearUsage, Error> {
         let mut used = YearUsage::default();
         for year in self.year_keys(request).await? {
@@ -69,8 +72,8 @@ impl SettlementService {
         Ok(used)
     }
 
-    /// Returns the annual usage without the visit's existing settlement, which a new settlement would replace. Also returns
-    /// that settlement if it was made for this same request.
+    /// Returns the aid and deductible that the patient has used in the request's year, without the visit's existing settlement,
+    /// which a new settlement would replace. Also returns that settlement if it was made for this same request.
     pub(super) async fn usage_excluding_visit(
         &self,
         request: &SettlementRequest,

@@ -68,7 +68,8 @@ pub struct BenchResult {
     pub wrong: i64,
 }
 
-/// Runs the load test and verifies the results.
+/// Runs the settlement load test, then checks annual caps, exactly-once settlement and reconciliation. `run_no` is the prefix
+/// of this test's visit numbers.
 ///
 /// # Errors
 /// The first rejection or failure. None is expected.
@@ -169,7 +170,8 @@ async fn caller(
     }
 }
 
-/// Settles a request. Some calls time out on purpose, query by key, and resend only if nothing was committed.
+/// Settles the load test's request with the index `number`, and records its latency in `times`. Some calls time out on purpose,
+/// query by idempotency key, and resend only if nothing was committed.
 async fn settle(
     settlements: &SettlementService,
     request: &SettlementRequest,
@@ -192,7 +194,8 @@ async fn settle(
     Ok(settlement)
 }
 
-/// Builds request `number`. Consecutive requests are for the same person at different hospitals.
+/// Builds the load test's settlement request with the index `number`, for one of `persons` synthetic patients. Consecutive
+/// requests are for the same patient at different hospitals.
 fn request(number: u64, persons: u64, run_no: &str) -> Result<SettlementRequest, Fault> {
     let amount = 4_000 + number * 7_919 % 30_000;
     let object = json!({
@@ -214,13 +217,13 @@ async fn count_cap_violations(settlements: &SettlementService, cap: i64) -> Resu
     Ok(usage::count_cap_violations(&settlements.store, cap).await?)
 }
 
-/// Counts the visits of this run that have exactly one settlement.
+/// Counts the visits of the load test `run_no` that have exactly one settlement.
 async fn count_settled_once(settlements: &SettlementService, run_no: &str) -> Result<i64, Error> {
     Ok(stored::count_settled_once(&settlements.store, &format!("{run_no}-")).await?)
 }
 
-/// Reconciles both hospitals against files with missing, extra and altered lines. Returns the numbers of injected, found and
-/// mismatched differences.
+/// Reconciles the load test's two hospitals against daily files with missing, extra and altered lines. Returns the numbers of
+/// differences injected, found, and present in only one of those two sets.
 async fn check_reconciliation(settlements: &SettlementService) -> Result<(usize, usize, usize), Error> {
     let (mut injected, mut found) = (BTreeSet::new(), BTreeSet::new());
     for hospital in HOSPITALS {

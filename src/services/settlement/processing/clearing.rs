@@ -15,7 +15,7 @@ use crate::repository::{
 use db::Tx;
 use errors::Fault;
 
-/// The monthly statement between one county and one institution.
+/// The monthly statement of the medical aid that one county owes one hospital or pharmacy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct ClearingStatement {
     pub clearing_no: String,
@@ -49,7 +49,7 @@ pub enum ClearingStep {
 }
 
 impl ClearingStep {
-    /// Returns the states before and after this step.
+    /// Returns the states of a monthly payment statement before and after this approval step.
     fn states(self) -> (&'static str, &'static str) {
         match self {
             Self::Confirm => ("ISSUED", "CONFIRMED"),
@@ -60,7 +60,8 @@ impl ClearingStep {
 }
 
 impl SettlementService {
-    /// Lists the statements of a month (`yyyy-mm`): issued statements, and drafts of what would be issued now.
+    /// Lists the statements of what each county owes each hospital or pharmacy for a month (`yyyy-mm`): issued statements, and
+    /// drafts of what would be issued now.
     ///
     /// # Errors
     /// The database failed.
@@ -78,8 +79,8 @@ impl SettlementService {
         Ok(found.into_values().map(ClearingStatement::of).collect())
     }
 
-    /// Issues the statements of a month. An issued statement never changes, and lines that become ready later go into the
-    /// next.
+    /// Issues the statements of what each county owes each hospital or pharmacy for a month (`yyyy-mm`), and returns them. An
+    /// issued statement never changes, and settlements that become ready later go into the next.
     ///
     /// # Errors
     /// The database failed.
@@ -96,7 +97,9 @@ impl SettlementService {
         self.clearing(month).await
     }
 
-    /// Advances a statement by one step. Idempotent. An institution passes its own code, and an officer passes `None`.
+    /// Marks the monthly payment statement `clearing_no` as confirmed, approved or paid, and returns it. Idempotent. An
+    /// institution passes its own code as `institution`, which restricts it to its own statements, and an officer passes
+    /// `None`.
     ///
     /// # Errors
     /// The statement does not exist, or the previous step has not been taken.
@@ -130,7 +133,8 @@ impl SettlementService {
         Ok(statement)
     }
 
-    /// Returns one page of an institution's statements, newest month first, starting after the statement number `after`.
+    /// Returns up to `limit` monthly payment statements of a hospital or pharmacy, newest month first, starting after the
+    /// statement number `after`.
     ///
     /// # Errors
     /// The institution has no statement `after`, or the database failed.
@@ -154,7 +158,8 @@ async fn find(tx: &mut Tx, clearing_no: &str, institution: Option<&str>) -> Resu
         .ok_or_else(|| Fault::new(NO_STATEMENT, "statement not found").at_pointer("/clearing_no").into())
 }
 
-/// Adds a group of lines that are in no statement. If the month's statement is already issued, they all count as waiting.
+/// Adds the sums of settlements or losses that are in no monthly statement yet to their draft statement in `found`. If that
+/// statement is already issued, they all count as waiting for a later one.
 fn add_open(found: &mut BTreeMap<String, StoredStatement>, open: OpenAmounts) {
     let Sums { lines, aid, adjusted, loss, waiting, waiting_aid } = open.sums;
     let StoredStatement { state, sums, .. } = found.entry(open.clearing_no.clone()).or_insert_with(|| StoredStatement {

@@ -41,7 +41,8 @@ pub enum Ruling {
 pub const MAX_LISTED: i64 = 10_000;
 
 impl SettlementService {
-    /// Lists the undecided differences of one institution or of all, oldest first.
+    /// Lists the settlements on which the hub and an institution's daily file disagree and that have no ruling yet, oldest
+    /// first. `None` lists them for all institutions.
     ///
     /// # Errors
     /// The database failed.
@@ -50,7 +51,8 @@ impl SettlementService {
         Ok(stored.into_iter().map(|one| self.difference(one)).collect())
     }
 
-    /// Records an institution's explanation of one of its differences, replacing any earlier explanation.
+    /// Stores an institution's explanation (`claim`) of why its daily file differs from the hub's settlement with this
+    /// idempotency key, replacing any earlier explanation.
     ///
     /// # Errors
     /// The institution has no such open difference.
@@ -62,7 +64,8 @@ impl SettlementService {
         self.find_difference(idem_key).await
     }
 
-    /// Rules on a difference, with a reason. Repeating the same ruling is idempotent.
+    /// Stores the county's ruling on a settlement on which the hub and an institution disagree. A ruling for the hub marks the
+    /// settlement as reconciled, and one for the institution reverses it. Repeating the same ruling is idempotent.
     ///
     /// # Errors
     /// The difference does not exist, or the settlement to reverse is already in a statement.

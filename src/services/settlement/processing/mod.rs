@@ -61,7 +61,7 @@ pub const NOT_REVERSIBLE: Code = Code::new(7214);
 pub const NOT_ONE_STOP: Code = Code::new(7216);
 /// The offline sale is not allowed.
 pub const OFFLINE: Code = Code::new(7217);
-/// The statement does not exist, or is in the wrong state for this step.
+/// The monthly payment statement does not exist, or is in the wrong state for this step.
 pub const NO_STATEMENT: Code = Code::new(7227);
 /// The reconciliation difference does not exist, or is already decided.
 pub const NO_DIFFERENCE: Code = Code::new(7228);
@@ -85,13 +85,15 @@ pub struct SettlementService {
 }
 
 impl SettlementService {
-    /// Creates a service for synthetic patients. It accepts any policy and requires no opening balances.
+    /// Creates a settlement service for tests with synthetic patients. It accepts any policy and requires no opening balances
+    /// (the aid that patients received before the hub took over).
     pub fn new(store: Store, keys: Keys, policy: Arc<Policy>) -> Self {
         Self::unchecked(store, keys, Some(policy))
     }
 
-    /// Creates the service for a hub. Outside a demo or sandbox, it settles only under the operator's own policy, and only in
-    /// years that have opening balances. `policy` is `None` if the policy file is invalid.
+    /// Creates the settlement service for a hub. Outside a demo or sandbox, it settles only under the operator's own policy,
+    /// and only in years whose opening balances (aid paid before the hub took over) were imported. `policy` is `None` if the
+    /// policy file is invalid.
     pub fn of_hub(store: Store, keys: Keys, policy: Option<Arc<Policy>>, settings: &settings::Settlement) -> Self {
         if settings.is_trial {
             return Self::unchecked(store, keys, policy);
@@ -122,27 +124,29 @@ impl SettlementService {
         })
     }
 
-    /// Returns the policy for computing aid or remaining caps on `day`. Fails if that year has no opening balances.
+    /// Returns the policy for computing medical aid or remaining annual caps on `day`. Fails if there is no policy, or if that
+    /// year's opening balances (aid paid before the hub took over) are required and were not imported.
     pub(super) async fn policy_for(&self, day: Date) -> Result<&Policy, Error> {
         let policy = self.policy()?;
         Box::pin(self.require_opening_balances(day.year())).await?;
         Ok(policy)
     }
 
-    /// Names the officer whom the ledger records for manual settlements, reversals, reconciliations, rulings and statement
-    /// steps.
+    /// Returns this service acting as the officer `name`, whom the ledger records for manual settlements, reversals,
+    /// reconciliations, rulings on differences and approvals of monthly statements.
     pub fn of_officer(self, name: String) -> Self {
         Self { officer: Some(name), ..self }
     }
 
-    /// Logs an officer's decision in the ledger, if an officer is acting. Call it last in the transaction. The reason is
-    /// omitted, because it may mention the patient and is stored encrypted elsewhere.
+    /// Logs an officer's `decision` about the item identified by `of` in the ledger, if an officer is acting. Call it last in
+    /// the transaction. The reason is omitted, because it may mention the patient and is stored encrypted elsewhere.
     pub(super) async fn audit_decision(&self, tx: &mut Tx, decision: &str, of: &str) -> Result<(), db::Error> {
         let Some(name) = &self.officer else { return Ok(()) };
         Box::pin(Actor::new(name, &self.keys).record_decision(tx, "", json!({ "decision": decision, "of": of }))).await
     }
 
-    /// Returns whether a person is entitled to aid on a day, with their category and remaining caps.
+    /// Returns whether the person with this resident ID number is entitled to medical aid on a day, with their category and
+    /// remaining annual caps.
     ///
     /// # Errors
     /// The ID number is invalid, or the database failed.
@@ -151,7 +155,8 @@ impl SettlementService {
         self.with_remaining_caps(&number, &snapshot, day).await
     }
 
-    /// Combines an eligibility snapshot with the person's current remaining caps.
+    /// Builds the eligibility response for the person with this resident ID number from their eligibility `snapshot` and the
+    /// aid that remains under each annual cap in the year of `day`.
     pub(super) async fn with_remaining_caps(
         &self,
         number: &str,
@@ -184,8 +189,8 @@ impl SettlementService {
         Ok(AidResponse::quoted(&self.compute(request, &rule, used)?, &rule))
     }
 
-    /// Like [`Self::quote`], but stores the request, which the following settlement must match. It may be repeated, even
-    /// after that settlement.
+    /// Computes the aid for a bill without paying it, like [`Self::quote`], and stores the request, which the following
+    /// settlement must match. It may be repeated, even after that settlement.
     ///
     /// # Errors
     /// The policy rejects the request.
@@ -206,10 +211,10 @@ impl SettlementService {
         Ok(AidResponse::quoted(&computed, &rule))
     }
 
-    /// Begins a transaction that holds the institution's lock.
+    /// Begins a transaction that holds the lock on a hospital's or pharmacy's settlements.
     ///
-    /// Reconciliations, rulings and reversals take this lock before any row lock, because each depends on data that the
-    /// others change. Settlements do not take it.
+    /// Reconciliations, rulings on differences and reversals take this lock before any row lock, because each depends on data
+    /// that the others change. New settlements do not take it.
     async fn begin_locked(&self, institution: &str) -> Result<Tx, Error> {
         let mut tx = self.store.begin().await?;
         tx.lock_named(&format!("lines of {institution}")).await?;

@@ -33,7 +33,7 @@ const PAGE: u16 = 512;
 /// Maximum lengths in the schema, in characters, of the fields that derive from institutions' input or the policy file.
 const WIDTHS: [(&str, usize); 4] = [("idem_key", 60), ("visit_no", 30), ("clearing_no", 40), ("policy_version", 40)];
 
-/// Publishes settlements until cancelled.
+/// Publishes new and changed settlements to the router as `medical-settlement` records until cancelled.
 pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !cancel.is_cancelled() {
@@ -47,7 +47,8 @@ pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToke
     })
 }
 
-/// Publishes one batch of changed settlements and returns the number of rows.
+/// Publishes up to `PAGE` new or changed settlements as `medical-settlement` records, marks them as published, and returns
+/// their number.
 ///
 /// # Errors
 /// The database failed, no row can be decrypted, or the bus did not confirm. No row is marked as published then.
@@ -66,8 +67,8 @@ pub async fn publish_batch(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<
     Ok(rows.len())
 }
 
-/// Loads the oldest unpublished rows with their decrypted bodies. Rows that cannot be decrypted are skipped, and cause an
-/// error only if no other rows remain.
+/// Loads the oldest settlements whose current state has not been published, with their decrypted details. Rows that cannot be
+/// decrypted are skipped, and cause an error only if no other rows remain.
 async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<UnpublishedSettlement>, Error> {
     let (decrypted, decrypt_error) =
         settlements::unpublished(store, i64::from(PAGE), |body| db::sealed::open(keys, body)).await?;
@@ -77,8 +78,8 @@ async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<UnpublishedS
     }
 }
 
-/// Marks rows as published. Records their events as ingested, except for rows that another process has marked since they were
-/// read.
+/// Marks settlements as published, and counts and saves their `sent` events for reconciliation, except for rows that another
+/// process has marked since they were read.
 async fn mark_published(store: &Store, keys: &Keys, rows: &[UnpublishedSettlement], mut sent: Vec<Event>) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     let marked = settlements::mark_published(&mut tx, rows).await?;
@@ -87,7 +88,8 @@ async fn mark_published(store: &Store, keys: &Keys, rows: &[UnpublishedSettlemen
     tx.commit().await
 }
 
-/// Builds the event for a row. Returns `None` if its details lack required fields, as in load tests and some rows of format 1.
+/// Builds the `medical-settlement` event for a stored settlement. Returns `None` if its details lack required fields, as in
+/// load tests and some rows of database format 1.
 fn event(row: &UnpublishedSettlement, hash: &KeyedHash) -> Option<Event> {
     let body: Value = serde_json::from_slice(&row.body).ok()?;
     ResidentId::parse(body["person"].as_str()?).ok()?;
@@ -164,8 +166,8 @@ fn record(row: &UnpublishedSettlement, body: &Value) -> (Value, Vec<Quality>) {
     (record, quality)
 }
 
-/// Shortens values that the schema would reject, keeping a prefix and appending a digest for uniqueness. The money is already
-/// paid, so the router must accept the record.
+/// Shortens the values of a `medical-settlement` record that the schema would reject, keeping a prefix and appending a digest
+/// for uniqueness. Returns a quality warning for each. The money is already paid, so the router must accept the record.
 fn shorten_to_schema(record: &mut Value) -> Vec<Quality> {
     let mut quality = Vec::new();
     for (field, limit) in WIDTHS {

@@ -28,7 +28,7 @@ pub struct SiteLine {
     pub status: String,
 }
 
-/// Deserializes a key and trims it, as all other calls do, because fixed-width columns are padded.
+/// Deserializes an idempotency key and trims it, as all other calls do, because fixed-width columns are padded.
 fn key<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     Ok(String::deserialize(deserializer)?.trim().to_owned())
 }
@@ -95,8 +95,8 @@ pub struct ReconciliationReport {
 }
 
 impl SettlementService {
-    /// Compares one day's settlements with the institution's file. Marks matches as reconciled and records the differences.
-    /// Running it again with a corrected file closes the resolved differences.
+    /// Compares the hub's settlements of one day with the lines of the institution's daily file (`site`). Marks matches as
+    /// reconciled and stores the differences. Running it again with a corrected file closes the resolved differences.
     ///
     /// # Errors
     /// The file has a duplicate key or a key that cannot belong to the institution, or the database failed.
@@ -143,7 +143,8 @@ impl SettlementService {
     }
 }
 
-/// Returns the decided differences. A ruling holds as long as result and amounts stay the same.
+/// Returns the reconciliation differences that the county has ruled on, each as idempotency key, kind of difference, and the
+/// hub's and the institution's aid in fen. A ruling holds as long as kind and amounts stay the same.
 fn decided(stored: &[RecordedDifference]) -> BTreeSet<(String, String, i64, i64)> {
     let decided = stored.iter().filter(|one| one.is_decided);
     let line = |one: &RecordedDifference, result: &str| (one.idem_key.clone(), result.to_owned(), one.hub_aid, one.site_aid);
@@ -151,20 +152,22 @@ fn decided(stored: &[RecordedDifference]) -> BTreeSet<(String, String, i64, i64)
     decided.map(|one| line(one, &one.result)).chain(amounts).collect()
 }
 
-/// Returns the differing amounts that have been decided, by idempotency key.
+/// Returns, by idempotency key, the hub's and the institution's aid in fen for settlements whose amounts differ and have
+/// already been ruled on by the county.
 fn decided_amounts(stored: &[RecordedDifference]) -> BTreeMap<String, (i64, i64)> {
     let is_decided = |one: &RecordedDifference| is_of_status(one) || one.is_decided && one.result == Outcome::AmountDiff.as_str();
     let differing = stored.iter().filter(|one| one.hub_aid != one.site_aid && is_decided(one));
     differing.map(|one| (one.idem_key.clone(), (one.hub_aid, one.site_aid))).collect()
 }
 
-/// Returns whether a recorded difference is about status. That implies that the amounts agree or are decided.
+/// Returns whether a stored reconciliation difference concerns the settlement's status rather than its amount. That implies
+/// that the amounts agree or have been ruled on.
 fn is_of_status(stored: &RecordedDifference) -> bool {
     stored.result == Outcome::StatusDiff.as_str()
 }
 
-/// Finds the institution's lines that the hub has on another day or as adjustments, and whether each is decided. Their
-/// differences are recorded under the hub's date.
+/// Finds the lines of an institution's daily file that the hub has on another day or as adjustments. Returns by idempotency key
+/// whether the county has ruled on each. Their differences are stored under the hub's date.
 async fn settled_on_other_days(tx: &mut Tx, compared: &[Compared]) -> Result<BTreeMap<String, bool>, Error> {
     let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::SiteOnly).map(|(line, ..)| line.idem_key.as_str());
     let keys: Vec<&str> = keys.collect();
@@ -191,13 +194,15 @@ fn difference_key((line, hub, site): &Compared) -> (String, String, i64, i64) {
     (line.idem_key.clone(), line.result.as_str().to_owned(), *hub, *site)
 }
 
-/// Returns whether two statuses agree. The institution's `SETTLED` also matches the hub's later states.
+/// Returns whether a settlement's status at the hub agrees with the status that the institution (`site`) reports. The
+/// institution's `SETTLED` also matches the hub's `RECONCILED` and `CLEARED`.
 fn same_status(hub: &str, site: &str) -> bool {
     hub == site || site == "SETTLED" && matches!(hub, "RECONCILED" | "CLEARED")
 }
 
-/// Compares one settlement, amounts first. A `decided` amount difference must not hide that the institution has reversed a
-/// settlement that would be paid.
+/// Compares one settlement as the hub and the institution (`site`) have it, amounts first. `decided` holds the amount
+/// differences that were already ruled on. Such a difference must not hide that the institution has reversed a settlement that
+/// would be paid.
 fn compare(idem_key: String, hub: Side, site: Side, decided: &BTreeMap<String, (i64, i64)>) -> Compared {
     let result = match (&hub, &site) {
         (Some(_), None) => Outcome::HubOnly,

@@ -46,7 +46,8 @@ pub struct SettlementRequest {
 }
 
 impl SettlementRequest {
-    /// Parses a request. Year-to-date usage comes from the hub's own records, never from the caller.
+    /// Parses a bill for medical aid settlement, including the patient's category and division. Year-to-date usage (`*_ytd`) is
+    /// ignored, because it comes from the hub's own records, never from the caller.
     ///
     /// # Errors
     /// The first invalid field, with its JSON pointer.
@@ -61,8 +62,8 @@ impl SettlementRequest {
         Ok(Self { offline: flag(object, "offline")?, ..request })
     }
 
-    /// Parses a request whose amounts were parsed separately. An error in the amounts is reported last, and `offline` is
-    /// ignored.
+    /// Parses a bill for medical aid settlement whose `amounts` were parsed separately. An error in the amounts is reported
+    /// last, and the `offline` field is ignored.
     pub(crate) fn read_with(object: &Map<String, Value>, amounts: Result<BillAmounts, Fault>) -> Result<Self, Fault> {
         let admit_date = day(object, "admit_date")?;
         let settled_on = if object.contains_key("settled_on") { day(object, "settled_on")? } else { clock::today() };
@@ -94,7 +95,8 @@ impl SettlementRequest {
         })
     }
 
-    /// Returns the idempotency key: institution, visit number and sequence.
+    /// Returns the idempotency key `<institution>-<visit number>-<seq>`, where `seq` increases when the visit is settled again
+    /// after a reversal.
     pub fn idem_key(&self) -> String {
         idem_key(&self.institution, &self.visit_no, self.seq)
     }
@@ -133,8 +135,8 @@ impl SettlementRequest {
         hash.hex(&parts.to_string())
     }
 
-    /// Returns the hash that a retry shares with its original settlement. It includes the bill's date, because next month's
-    /// prescription may have the same number and amounts.
+    /// Returns the hash that a retry shares with its original settlement: the request's `content` hash, combined with the
+    /// bill's date if that differs from the visit's. Next month's prescription may have the same number and amounts.
     pub(super) fn fingerprint(&self, content: &str, hash: &KeyedHash) -> String {
         self.other_day.map_or_else(|| content.to_owned(), |day| hash.hex(&format!("{content}/{day}")))
     }
@@ -143,12 +145,13 @@ impl SettlementRequest {
         hash.hex(&self.person)
     }
 
-    /// Returns the year whose cap applies. Like the rule, it is determined by the admission date.
+    /// Returns the year whose annual aid cap applies. Like the policy rule, it is determined by the admission date.
     pub(super) fn year(&self) -> i64 {
         i64::from(self.admit_date.year())
     }
 
-    /// Returns the key of the `aid_year` row that a settlement locks.
+    /// Returns the key of the annual usage row (`aid_year`) that this settlement charges: the hash of the patient's ID number,
+    /// the year and the service.
     pub(super) fn year_key(&self, hash: &KeyedHash) -> UsageKey {
         UsageKey { person: self.person_hash(hash), year: self.year(), service: self.service.clone() }
     }

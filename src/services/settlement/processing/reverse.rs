@@ -30,8 +30,8 @@ pub(super) enum ReversalAuthority {
 impl SettlementService {
     /// Reverses a whole settlement and returns the reversal entry. Idempotent.
     ///
-    /// The institution may reverse before reconciliation. After that the county must approve (`approved`). Once the
-    /// settlement is in a statement, use [`Self::adjust`].
+    /// The institution may reverse before reconciliation. After that the county must approve (`approved`). Once the settlement
+    /// is in a monthly payment statement, use [`Self::adjust`].
     ///
     /// The entry is dated today. `on` overrides the date, to re-enter a reversal that a database restore has lost.
     ///
@@ -41,10 +41,10 @@ impl SettlementService {
         self.reverse_as(settle_no, reason, if approved { ReversalAuthority::County } else { ReversalAuthority::Site }, on).await
     }
 
-    /// Reverses a settlement that is already in a statement. That statement is unchanged, and the reversal entry goes into
-    /// the next. The visit can then be settled again.
+    /// Reverses a settlement that is already in a monthly payment statement, and returns the reversal entry. That statement is
+    /// unchanged, and the entry goes into the next. The visit can then be settled again.
     ///
-    /// `on` works as for [`Self::reverse`], and the entry never goes into a statement of an earlier month.
+    /// The entry is dated `on`, or today, as for [`Self::reverse`]. It never goes into a statement of an earlier month.
     ///
     /// # Errors
     /// The settlement is unknown or in no statement, the date is invalid, or the outcome is unknown.
@@ -78,7 +78,8 @@ impl SettlementService {
         Ok(reversal)
     }
 
-    /// Reverses a settlement inside a transaction that holds the institution's lock.
+    /// Reverses a settlement inside a transaction that holds the institution's lock: inserts an entry with negated amounts,
+    /// dated `on`, and restores the patient's annual cap. Returns that entry, or the existing one if it was already reversed.
     pub(super) async fn reverse_in(
         &self,
         tx: &mut Tx,

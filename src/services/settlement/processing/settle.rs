@@ -16,7 +16,8 @@ use errors::Fault;
 use model::clock;
 
 impl SettlementService {
-    /// Settles a bill: charges the annual cap and stores the settlement. Repeating the request returns the same settlement.
+    /// Settles a medical bill: computes the aid, charges it to the patient's annual cap and stores the settlement. Repeating
+    /// the request returns the same settlement.
     ///
     /// # Errors
     /// The policy rejects the request, it differs from its pre-settlement, or its key was reused. If the outcome is unknown,
@@ -64,8 +65,8 @@ impl SettlementService {
         Ok(settlements::by_key(&self.store, idem_key).await?.map(Settlement::existing))
     }
 
-    /// Rejects the key of a reversed settlement, whatever the bill. Returning its amounts would look like a successful
-    /// payment.
+    /// Fails if the settlement with this idempotency key was reversed, whatever the new bill says. Returning its amounts would
+    /// look like a successful payment.
     ///
     /// # Errors
     /// The key was reversed, in which case the error names the next usable `seq`, or the database failed.
@@ -145,8 +146,8 @@ fn repeated(first: KeyedSettlement, fingerprint: &str) -> Result<Settlement, Fau
     ))
 }
 
-/// Checks a request against its pre-settlement. Inpatient stays require a pre-settlement. Other services do not, but must
-/// match it if there is one.
+/// Checks that a request's `content` hash and computed aid equal those of the visit's last pre-settlement (a calculation
+/// without payment). Inpatient stays require a pre-settlement. Other services do not, but must match it if there is one.
 fn check_presettlement(
     request: &SettlementRequest,
     presettlement: Option<&Presettlement>,

@@ -24,7 +24,7 @@ const ISSUED: &str = "SELECT clearing_no, state, institution, county, lines, aid
 /// The columns of a [`StoredDifference`].
 const COLUMNS: &str = "idem_key, institution, settled_on, result, hub_aid, site_aid, state, claim, decision";
 
-/// Amounts of a statement.
+/// The line counts and amounts, in fen, of a monthly payment statement.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Sums {
     pub lines: i64,
@@ -35,7 +35,7 @@ pub(crate) struct Sums {
     pub waiting_aid: i64,
 }
 
-/// An issued statement.
+/// An issued monthly statement of what one county owes one institution.
 pub(crate) struct StoredStatement {
     pub clearing_no: String,
     pub state: String,
@@ -75,14 +75,15 @@ fn month_args(month: &str) -> [Arg; 2] {
     [month.into(), month.replace('-', "").into()]
 }
 
-/// Lists the issued statements of a month (`yyyy-mm`).
+/// Lists the issued statements of what counties owe hospitals and pharmacies for a month (`yyyy-mm`).
 pub(crate) async fn statements_of_month(store: &Store, month: &str) -> Result<Vec<StoredStatement>, Error> {
     // `month` is the real filter. The range on the number avoids reading earlier months.
     let sql = format!("{ISSUED} WHERE clearing_no >= 'QS' || $2 AND month = $1 AND institution <> ''");
     Ok(store.read(&sql, &month_args(month)).await?.iter().map(statement).collect())
 }
 
-/// Sums the settlements of one day that are in no statement. A day after `month` has none.
+/// Sums, by institution and paying county, the settlements of one day that are in no monthly statement yet. Returns nothing for
+/// a day after `month` (`yyyy-mm`).
 pub(crate) async fn open_settlements(store: &Store, month: &str, day: &str) -> Result<Vec<OpenAmounts>, Error> {
     let sql = format!(
         "SELECT {}, institution, county, CAST(SUM(CASE WHEN {READY} AND adjusts = 0 THEN 1 ELSE 0 END) AS BIGINT), \
@@ -95,7 +96,8 @@ pub(crate) async fn open_settlements(store: &Store, month: &str, day: &str) -> R
     Ok(store.read(&sql, &[month, number, day.into()]).await?.iter().map(open_amounts).collect())
 }
 
-/// Sums the losses on offline sales up to the end of `month` that are in no statement.
+/// Sums, by institution and county, the losses (aid that pharmacies granted offline beyond the policy) up to the end of `month`
+/// that are in no monthly statement yet.
 pub(crate) async fn open_losses(store: &Store, month: &str) -> Result<Vec<OpenAmounts>, Error> {
     let waiting_loss = format!("CASE WHEN EXISTS ({OPEN_LINE} AND NOT ({READY})) THEN loss ELSE 0 END");
     let sql = format!(
@@ -108,7 +110,8 @@ pub(crate) async fn open_losses(store: &Store, month: &str) -> Result<Vec<OpenAm
     Ok(store.read(&sql, &month_args(month)).await?.iter().map(open_amounts).collect())
 }
 
-/// Creates or touches the month's own row, which acts as a lock against concurrent issuing.
+/// Upserts a marker row for `month` in `aid_statement`, which locks out other transactions that issue this month's payment
+/// statements.
 pub(crate) async fn lock_month(tx: &mut Tx, month: &str) -> Result<(), Error> {
     let sql = "INSERT INTO aid_statement (clearing_no, month, institution, county, state, lines, aid, adjusted, loss, issued_at, changed_at) \
                VALUES ('QS' || $2, $1, '', '', 'MONTH', 0, 0, 0, 0, $3, $3) ON CONFLICT (clearing_no) DO UPDATE SET changed_at = excluded.changed_at";
@@ -117,14 +120,16 @@ pub(crate) async fn lock_month(tx: &mut Tx, month: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Assigns losses up to the end of `month` to that month's unissued statements, unless their settlement is in no statement.
+/// Assigns the losses (aid that pharmacies granted offline beyond the policy) up to the end of `month` to that month's unissued
+/// payment statements. A loss waits while its sale's settlement is in no statement.
 pub(crate) async fn assign_losses(tx: &mut Tx, month: &str) -> Result<(), Error> {
     let ready = format!("loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 AND NOT EXISTS ({OPEN_LINE})");
     tx.execute(&assign_sql("aid_sale", &ready), &month_args(month)).await?;
     Ok(())
 }
 
-/// Creates the month's missing statements from the settlements and losses assigned to them. Returns whether any was created.
+/// Issues the month's missing payment statements by summing the settlements and offline sale losses assigned to them. Returns
+/// whether any was created.
 pub(crate) async fn insert_statements(tx: &mut Tx, month: &str) -> Result<bool, Error> {
     // `substr` is the real filter. The conditions before it only enable the indexes.
     let sql = format!(
@@ -141,8 +146,8 @@ pub(crate) async fn insert_statements(tx: &mut Tx, month: &str) -> Result<bool, 
     Ok(tx.execute(&sql, &[month, number, clock::millis().into()]).await? > 0)
 }
 
-/// Changes a statement's state from `before` to `after`, and returns whether it did. With `institution`, the statement must
-/// belong to that institution.
+/// Changes the state of the monthly payment statement `clearing_no` from `before` to `after`, and returns whether it did. With
+/// `institution`, the statement must belong to that institution.
 pub(crate) async fn advance_statement(
     tx: &mut Tx,
     clearing_no: &str,
@@ -156,12 +161,13 @@ pub(crate) async fn advance_statement(
     Ok(tx.execute(sql, &args).await? == 1)
 }
 
-/// Finds a statement by number.
+/// Finds an issued monthly payment statement by its number.
 pub(crate) async fn find_statement(tx: &mut Tx, clearing_no: &str) -> Result<Option<StoredStatement>, Error> {
     Ok(tx.read(&format!("{ISSUED} WHERE clearing_no = $1"), &[clearing_no.into()]).await?.first().map(statement))
 }
 
-/// Returns the position of one of an institution's statements.
+/// Returns the paging cursor (month and county) of an institution's monthly payment statement, or `None` if the institution has
+/// no statement with this number.
 pub(crate) async fn statement_cursor(
     store: &Store,
     institution: &str,
@@ -172,7 +178,7 @@ pub(crate) async fn statement_cursor(
     Ok(rows.first().map(|row| StatementCursor { month: row.text(0), county: row.text(1) }))
 }
 
-/// Returns one page of an institution's statements, newest month first.
+/// Returns up to `limit` monthly payment statements of an institution after the cursor, newest month first and then by county.
 pub(crate) async fn statements_after(
     store: &Store,
     institution: &str,
@@ -204,7 +210,8 @@ pub(crate) struct NewSale<'a> {
     pub has_predecessor: bool,
 }
 
-/// Inserts sales and returns the numbers of the new ones. A concurrent duplicate batch waits.
+/// Inserts a pharmacy terminal's offline sales, still without outcomes, and returns the serial numbers (`seq`) of those that
+/// were not stored before. A concurrent duplicate batch waits.
 pub(crate) async fn claim_sales(
     tx: &mut Tx,
     till: TerminalKey<'_>,
@@ -239,7 +246,8 @@ pub(crate) struct ReceivedSale {
     pub till: String,
 }
 
-/// Loads an institution's accepted sales to these persons that were received after `since` and are not reversed.
+/// Loads a pharmacy's accepted offline sales to these persons (ID number hashes) that the hub received after `since` (Unix
+/// milliseconds) and that are not reversed.
 pub(crate) async fn sales_received_after(
     tx: &mut Tx,
     institution: &str,
@@ -274,7 +282,7 @@ pub(crate) struct SaleResult<'a> {
     pub county: &'a str,
 }
 
-/// Stores the outcomes of claimed sales with one statement.
+/// Stores, with one SQL statement, the outcome, aid and loss of a terminal's offline sales that `claim_sales` inserted.
 pub(crate) async fn save_sale_results(tx: &mut Tx, till: TerminalKey<'_>, results: &[SaleResult<'_>]) -> Result<(), Error> {
     let rows: Vec<Value> = results
         .iter()
@@ -300,7 +308,7 @@ pub(crate) struct StoredSale {
     pub late: bool,
 }
 
-/// Loads a terminal's sales with these sequence numbers, in order.
+/// Loads a pharmacy terminal's offline sales with these serial numbers and their outcomes, in ascending order.
 pub(crate) async fn sales(store: &Store, till: TerminalKey<'_>, numbers: &[i64]) -> Result<Vec<StoredSale>, Error> {
     let rows: Vec<Value> = numbers.iter().map(|seq| json!([seq])).collect();
     let sql = "SELECT seq, request_hash, state, reason, settle_no, aid, loss, late FROM aid_sale WHERE institution = $2 AND till = $3 \
@@ -332,7 +340,8 @@ pub(crate) struct Gap {
     pub last: i64,
 }
 
-/// Lists up to `limit` gaps in a terminal's numbering.
+/// Lists up to `limit` ranges of sale serial numbers that are missing from a pharmacy terminal's uploads, oldest or newest
+/// first.
 pub(crate) async fn gaps(store: &Store, till: TerminalKey<'_>, order: GapOrder, limit: usize) -> Result<Vec<Gap>, Error> {
     // Use subqueries. For a terminal without statistics, PostgreSQL estimates one sale and would scan all of them.
     let sql = "SELECT seen, seq FROM (SELECT a.seq, COALESCE((SELECT b.seq FROM aid_sale b WHERE b.institution = a.institution \
@@ -347,15 +356,17 @@ pub(crate) async fn gaps(store: &Store, till: TerminalKey<'_>, order: GapOrder, 
     Ok(rows.iter().map(|row| Gap { first: row.int(0) + 1, last: row.int(1) - 1 }).collect())
 }
 
-/// Voids the loss on a settlement's offline sale, unless the loss is in a statement.
+/// Cancels the loss (aid granted offline beyond the policy, which the county pays) on the sale of this settlement, unless the
+/// loss is already in a monthly statement.
 pub(crate) async fn void_loss(tx: &mut Tx, settle_no: &str) -> Result<(), Error> {
     let sql = "UPDATE aid_sale SET clearing_no = 'VOID' WHERE loss > 0 AND clearing_no = '' AND settle_no = $1";
     tx.execute(sql, &[settle_no.into()]).await?;
     Ok(())
 }
 
-/// Refunds the loss on a settlement's offline sale if the loss is in a statement. The refund is a row of its own for the next
-/// statement, dated `on`, under a name that no real terminal can have.
+/// Refunds to the county the loss (aid granted offline beyond the policy) on the sale of this settlement, if the loss is
+/// already in a monthly statement. The refund is a row of its own for the next statement, dated `on`, under a name that no real
+/// terminal can have.
 pub(crate) async fn return_loss(tx: &mut Tx, person: &str, settle_no: &str, on: &str) -> Result<(), Error> {
     let sql = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, \
                late, sold_on, sold_at, at, clearing_no, after_gap) \
@@ -373,7 +384,8 @@ pub(crate) struct LineResult<'a> {
     pub site_aid: i64,
 }
 
-/// Stores the results of reconciling a day, both in the settlements and as differences.
+/// Stores the results of comparing a day's settlements with an institution's daily file. Marks matching settlements as
+/// reconciled, opens a difference for each mismatch, and closes differences that are resolved.
 pub(crate) async fn save_line_results(tx: &mut Tx, institution: &str, date: &str, lines: &[LineResult<'_>]) -> Result<(), Error> {
     let rows: Vec<Value> = lines.iter().map(|line| json!([line.idem_key, line.result, line.hub_aid, line.site_aid])).collect();
     let (rows, now) = (Value::Array(rows).to_string(), clock::millis());
@@ -401,7 +413,7 @@ pub(crate) struct RecordedDifference {
     pub is_decided: bool,
 }
 
-/// Loads the differences of an institution's day that are not closed.
+/// Loads the open, disputed and decided differences between the hub's settlements of a day and an institution's daily file.
 pub(crate) async fn differences_of_day(tx: &mut Tx, institution: &str, date: &str) -> Result<Vec<RecordedDifference>, Error> {
     let sql = "SELECT idem_key, result, hub_aid, site_aid, state FROM recon_line WHERE institution = $1 AND settled_on = $2 \
                AND state IN ('open', 'disputed', 'decided')";
@@ -415,7 +427,8 @@ pub(crate) async fn differences_of_day(tx: &mut Tx, institution: &str, date: &st
     Ok(tx.read(sql, &[institution.into(), date.into()]).await?.iter().map(one).collect())
 }
 
-/// For each of these idempotency keys that has a settlement, returns whether it has a decided difference.
+/// For each of these idempotency keys that has a settlement, returns whether the county has ruled on a reconciliation
+/// difference about it.
 pub(crate) async fn decided_by_settled_key(tx: &mut Tx, keys: &[&str]) -> Result<BTreeMap<String, bool>, Error> {
     let sql = "SELECT s.idem_key, COALESCE((SELECT r.state FROM recon_line r WHERE r.idem_key = s.idem_key), '') \
                FROM {rows} CROSS JOIN settlement s WHERE s.idem_key = value ->> 0";
@@ -453,17 +466,20 @@ fn difference_sql() -> String {
     format!("SELECT {COLUMNS} FROM recon_line WHERE idem_key = $1")
 }
 
-/// Finds a difference in any state.
+/// Finds the result of reconciling the settlement with this idempotency key against the institution's daily file, whether it is
+/// open, disputed, decided or closed.
 pub(crate) async fn find_difference(store: &Store, idem_key: &str) -> Result<Option<StoredDifference>, Error> {
     Ok(store.read(&difference_sql(), &[idem_key.into()]).await?.first().map(difference))
 }
 
-/// Finds a difference in any state, inside a transaction.
+/// Finds the result of reconciling the settlement with this idempotency key against the institution's daily file, in any state,
+/// inside a transaction.
 pub(crate) async fn find_difference_in(tx: &mut Tx, idem_key: &str) -> Result<Option<StoredDifference>, Error> {
     Ok(tx.read(&difference_sql(), &[idem_key.into()]).await?.first().map(difference))
 }
 
-/// Lists up to `limit` undecided differences of one institution or of all, oldest first.
+/// Lists up to `limit` differences between the hub's settlements and institutions' daily files that have no ruling yet, oldest
+/// first. `None` lists them for all institutions.
 pub(crate) async fn undecided_differences(
     store: &Store,
     institution: Option<&str>,
@@ -476,21 +492,23 @@ pub(crate) async fn undecided_differences(
     Ok(store.read(&sql, &[institution.unwrap_or_default().into()]).await?.iter().map(difference).collect())
 }
 
-/// Stores an institution's encrypted claim. Returns false if the institution has no such undecided difference.
+/// Stores an institution's encrypted explanation of the reconciliation difference with this idempotency key, and marks it as
+/// disputed. Returns `false` if the institution has no such undecided difference.
 pub(crate) async fn save_claim(store: &Store, institution: &str, idem_key: &str, claim: String) -> Result<bool, Error> {
     let sql = "UPDATE recon_line SET state = 'disputed', claim = $3, at = $4 WHERE idem_key = $1 AND institution = $2 \
                AND state IN ('open', 'disputed')";
     Ok(store.write(sql, &[idem_key.into(), institution.into(), claim.into(), clock::millis().into()]).await? > 0)
 }
 
-/// Stores the county's encrypted decision on a difference.
+/// Stores the county's encrypted ruling on the reconciliation difference with this idempotency key, and marks it as decided.
 pub(crate) async fn save_decision(tx: &mut Tx, idem_key: &str, decision: String) -> Result<(), Error> {
     let sql = "UPDATE recon_line SET state = 'decided', decision = $2, at = $3 WHERE idem_key = $1";
     tx.execute(sql, &[idem_key.into(), decision.into(), clock::millis().into()]).await?;
     Ok(())
 }
 
-/// Counts the open and disputed differences of a day, by institution.
+/// Counts, by institution, the open and disputed differences between the hub's settlements of a day and the institution's daily
+/// file.
 ///
 /// # Errors
 /// The database failed.

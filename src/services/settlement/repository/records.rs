@@ -45,7 +45,7 @@ const RESIDENTS: &str = "WITH cases AS (SELECT DISTINCT value ->> 0 AS o FROM {r
 pub(crate) struct EligibilityRecord(Row);
 
 impl EligibilityRecord {
-    /// The person key for which the record was loaded.
+    /// The hub's id (person key) of the person for whom the record was loaded.
     pub fn person(&self) -> &str {
         self.0.str(0)
     }
@@ -70,12 +70,13 @@ impl EligibilityRecord {
         self.0.str(5)
     }
 
-    /// The key under which the record names the person. Empty if it is only linked through a household.
+    /// The person key, current or former, under which the record names the person. Empty if the record is only linked through a
+    /// household.
     pub fn named_as(&self) -> &str {
         self.0.str(6)
     }
 
-    /// The record's household, or empty.
+    /// The keyed hash that identifies the record's household, or empty if it has none.
     pub fn household(&self) -> &str {
         self.0.str(7)
     }
@@ -86,7 +87,8 @@ impl EligibilityRecord {
     }
 }
 
-/// Loads the records of these person keys, ordered by person and object ID.
+/// Loads the records that determine medical aid eligibility (cases, entitlements, households and funerals) for these person
+/// keys and their households, ordered by person and record id.
 pub(crate) async fn of_persons(store: &Store, persons: &[&str]) -> Result<Vec<EligibilityRecord>, Error> {
     let persons: Vec<Value> = persons.iter().map(|person| json!([person])).collect();
     Ok(store.read(RECORDS, &[Value::Array(persons).to_string().into()]).await?.into_iter().map(EligibilityRecord).collect())
@@ -98,7 +100,8 @@ pub(crate) struct Resident {
     pub profile: String,
 }
 
-/// Loads everyone who is named in these cases or lives in their households.
+/// Loads the encrypted resident ID numbers of everyone who is named in the assistance records with these ids, or in other
+/// records of the same households.
 pub(crate) async fn residents(store: &Store, cases: &[String]) -> Result<Vec<Resident>, Error> {
     let rows = store.read(RESIDENTS, &[Arg::rows(cases)]).await?;
     Ok(rows.iter().map(|row| Resident { number: row.text(0), profile: row.text(1) }).collect())

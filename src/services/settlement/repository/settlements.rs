@@ -30,12 +30,14 @@ pub(super) const OPEN: &str = "clearing_no = '' AND (adjusts = 1 OR (reverses = 
 /// SQL condition for settlements that are reconciled and so ready for a statement.
 pub(super) const READY: &str = "status = 'RECONCILED' AND recon = 'MATCH'";
 
-/// Returns the SQL expression for the statement number of a row of `table`. `$2` is the month.
+/// Returns the SQL expression for the number of the monthly payment statement that a row of `table` belongs to, by institution
+/// and county. `$2` is the month as `yyyymm`.
 pub(super) fn statement_number_sql(table: &str) -> String {
     format!("'QS' || $2 || '-' || {table}.institution || '-' || {table}.county")
 }
 
-/// Returns the SQL that assigns the rows of `table` that meet `ready` to their statement, unless that is already issued.
+/// Returns the SQL that assigns the rows of `table` that meet the SQL condition `ready` to their monthly payment statement,
+/// unless that is already issued.
 pub(super) fn assign_sql(table: &str, ready: &str) -> String {
     let name = statement_number_sql(table);
     let not_issued = format!("NOT EXISTS (SELECT 1 FROM aid_statement s WHERE s.clearing_no = {name})");
@@ -99,7 +101,8 @@ pub(crate) struct ActiveSettlement {
     pub used: YearUsage,
 }
 
-/// Loads the active settlements of a visit.
+/// Loads the settlements of a visit that are not reversed, each with the aid and deductible that it charged to the patient's
+/// year.
 pub(crate) async fn active_of_visit(store: &Store, visit: VisitKey<'_>) -> Result<Vec<ActiveSettlement>, Error> {
     let sql = format!(
         "SELECT aid, deductible, request_hash, person, year, service, {} FROM settlement WHERE institution = $1 AND visit_no = $2 \
@@ -136,7 +139,8 @@ pub(crate) struct Presettlement {
     pub aid: i64,
 }
 
-/// Loads the existing state for a request in one round trip.
+/// Loads in one round trip what a settlement request is checked against: the settlement with its idempotency key, whether the
+/// visit has another unreversed settlement, and the visit's last pre-settlement.
 pub(crate) async fn existing_state(tx: &mut Tx, idem_key: String, visit: VisitKey<'_>) -> Result<ExistingState, Error> {
     let columns = COLUMNS;
     let sql = format!(
@@ -174,7 +178,8 @@ pub(crate) struct NewSettlement<'a> {
     pub body: String,
 }
 
-/// Inserts a settlement, marks its visit as settled and charges the annual usage, whose row the caller has locked.
+/// Inserts a settlement, marks its visit as settled, and adds its aid and deductible to the patient's annual usage, whose row
+/// the caller has locked.
 pub(crate) async fn insert(tx: &mut Tx, new: NewSettlement<'_>) -> Result<(), Error> {
     let args: Vec<Arg> = vec![
         new.settle_no.into(),
@@ -264,7 +269,8 @@ pub(crate) async fn insert_offline(tx: &mut Tx, institution: &str, all: &[&Offli
     Ok(())
 }
 
-/// Returns the annual usage row that a settlement has charged. Returns `None` for an unknown number or a reversal entry.
+/// Returns the key (person, year and service) of the annual usage row that a settlement has charged. Returns `None` for an
+/// unknown settlement number or a reversal entry.
 pub(crate) async fn usage_key(tx: &mut Tx, settle_no: &str) -> Result<Option<UsageKey>, Error> {
     let sql = "SELECT person, year, service FROM settlement WHERE settle_no = $1 AND reverses = ''";
     let rows = tx.read(sql, &[settle_no.into()]).await?;
@@ -306,7 +312,7 @@ pub(crate) struct NewReversal<'a> {
     pub adjusts: bool,
 }
 
-/// Inserts a reversal entry.
+/// Inserts the entry that reverses a settlement: a copy of the original row with negated amounts.
 pub(crate) async fn insert_reversal(tx: &mut Tx, new: NewReversal<'_>) -> Result<(), Error> {
     let sql = "INSERT INTO settlement (settle_no, idem_key, request_hash, institution, visit_no, person, year, category, service, division, \
                county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body, adjusts) \
@@ -327,7 +333,8 @@ pub(crate) async fn insert_reversal(tx: &mut Tx, new: NewReversal<'_>) -> Result
     Ok(())
 }
 
-/// Marks a settlement as reversed. Returns false if its statement number is no longer `clearing_no`.
+/// Marks a settlement as reversed. Returns `false` if the number of its monthly payment statement is no longer `clearing_no`,
+/// which is empty for a settlement in no statement.
 pub(crate) async fn mark_reversed(tx: &mut Tx, settle_no: &str, clearing_no: &str) -> Result<bool, Error> {
     let sql = "UPDATE settlement SET status = 'REVERSED' WHERE settle_no = $1 AND clearing_no = $2";
     Ok(tx.execute(sql, &[settle_no.into(), clearing_no.into()]).await? > 0)
@@ -340,7 +347,8 @@ pub(crate) struct DailyLine {
     pub recon: String,
 }
 
-/// Lists an institution's settlements and reversals of a day, without adjustments, oldest first.
+/// Lists an institution's settlements and reversals of a day, oldest first. Adjustments (reversals of settlements that are
+/// already in a monthly statement) are excluded.
 pub(crate) async fn daily_file(store: &Store, institution: &str, date: &str) -> Result<Vec<DailyLine>, Error> {
     let sql = format!(
         "SELECT {}, recon FROM settlement WHERE settled_on = $1 AND institution = $2 AND adjusts = 0 ORDER BY settled_at, settle_no",
@@ -359,7 +367,8 @@ pub(crate) struct HubLine {
     pub loss: i64,
 }
 
-/// Loads an institution's lines of a day. Adjustments are excluded, because they only concern the county and the statement.
+/// Loads an institution's settlements and reversals of a day, for comparison with its daily file. Adjustments (reversals of
+/// settlements already in a monthly statement) are excluded, because they only concern the county and the statement.
 pub(crate) async fn lines_to_reconcile(tx: &mut Tx, institution: &str, date: &str) -> Result<Vec<HubLine>, Error> {
     let sql = "SELECT idem_key, aid, status, COALESCE((SELECT MAX(a.loss) FROM aid_sale a WHERE a.person = settlement.person \
                AND a.institution = settlement.institution AND a.settle_no = COALESCE(NULLIF(settlement.reverses, ''), settlement.settle_no)), 0) \
@@ -382,7 +391,8 @@ pub(super) async fn save_results(tx: &mut Tx, rows: &str) -> Result<(), Error> {
     Ok(())
 }
 
-/// Marks a settlement as matching and reconciled.
+/// Marks the settlement with this idempotency key as agreeing with the institution's daily file, and changes its status from
+/// `SETTLED` to `RECONCILED`.
 pub(crate) async fn mark_matched(tx: &mut Tx, idem_key: &str) -> Result<(), Error> {
     let sql = "UPDATE settlement SET recon = 'MATCH', status = CASE status WHEN 'SETTLED' THEN 'RECONCILED' ELSE status END \
                WHERE idem_key = $1";
@@ -390,7 +400,8 @@ pub(crate) async fn mark_matched(tx: &mut Tx, idem_key: &str) -> Result<(), Erro
     Ok(())
 }
 
-/// Lists the dates that have open lines. Callers query day by day, because a long backlog is too large for one query.
+/// Lists in order the dates that have settlements which are in no monthly payment statement yet. Callers query day by day,
+/// because a long backlog is too large for one query.
 pub(crate) async fn open_days(store: &Store) -> Result<Vec<String>, Error> {
     let sql = format!("SELECT MIN(settled_on) FROM settlement WHERE settled_on > $1 AND {OPEN}");
     let mut days: Vec<String> = Vec::new();
@@ -402,7 +413,8 @@ pub(crate) async fn open_days(store: &Store) -> Result<Vec<String>, Error> {
     }
 }
 
-/// Assigns the reconciled settlements of `days`, up to the end of `month` (`yyyy-mm`), to that month's unissued statements.
+/// Assigns the reconciled settlements of `days`, up to the end of `month` (`yyyy-mm`), to that month's payment statements,
+/// except where the statement is already issued.
 pub(crate) async fn assign_to_statements(tx: &mut Tx, month: &str, days: Vec<String>) -> Result<(), Error> {
     let sql = assign_sql("settlement", &format!("settled_on = $3 AND {OPEN} AND {READY} AND substr($3, 1, 7) <= $1"));
     let number = month.replace('-', "");
@@ -412,7 +424,7 @@ pub(crate) async fn assign_to_statements(tx: &mut Tx, month: &str, days: Vec<Str
     Ok(())
 }
 
-/// Marks the reconciled settlements of a statement as cleared.
+/// Marks the reconciled settlements in the monthly payment statement `clearing_no` as `CLEARED`, meaning paid.
 pub(crate) async fn mark_cleared(tx: &mut Tx, clearing_no: &str) -> Result<(), Error> {
     // The second condition matches the partial index.
     let sql = "UPDATE settlement SET status = 'CLEARED' WHERE clearing_no = $1 AND clearing_no <> '' AND status = 'RECONCILED'";
@@ -443,8 +455,8 @@ pub(crate) struct UnpublishedSettlement {
     pub published_state: String,
 }
 
-/// Loads the oldest unpublished settlements, in pages of `limit`. Rows that `decrypt` rejects are skipped, and the last such
-/// error is returned with the other rows.
+/// Loads the oldest settlements whose current state has not been published as a record, in pages of `limit`. Rows that
+/// `decrypt` rejects are skipped, and the last such error is returned with the other rows.
 pub(crate) async fn unpublished(
     store: &Store,
     limit: i64,
@@ -502,7 +514,7 @@ pub(crate) struct ReportedLine {
     pub status: String,
 }
 
-/// Lists all lines of an institution's day, ordered by idempotency key.
+/// Lists the idempotency key, aid and status of all settlements and reversals of an institution on one day, ordered by key.
 pub(crate) async fn lines_of_day(store: &Store, institution: &str, date: &str) -> Result<Vec<ReportedLine>, Error> {
     let sql = "SELECT idem_key, aid, status FROM settlement WHERE institution = $1 AND settled_on = $2 ORDER BY idem_key";
     let rows = store.read(sql, &[institution.into(), date.into()]).await?;

@@ -71,20 +71,22 @@ fn usage(row: &Row, from: usize) -> YearUsage {
     YearUsage { aid: row.int(from), deductible: row.int(from + 1) }
 }
 
-/// Reads an annual usage row without locking it. A missing row counts as zero.
+/// Reads the aid and deductible that a person has used for one year and service, without locking the row. A missing row counts
+/// as zero.
 pub(crate) async fn read(store: &Store, key: &UsageKey) -> Result<YearUsage, Error> {
     let sql = "SELECT aid, deductible FROM aid_year WHERE person = $1 AND year = $2 AND service = $3";
     Ok(store.read(sql, &key.args()).await?.first().map(|row| usage(row, 0)).unwrap_or_default())
 }
 
-/// Creates or touches an annual usage row, which locks it until the transaction ends, and returns its values.
+/// Locks a person's usage row for one year and service until the transaction ends, creating it if necessary, and returns the
+/// aid and deductible used.
 pub(crate) async fn lock(tx: &mut Tx, key: &UsageKey) -> Result<YearUsage, Error> {
     let sql = "INSERT INTO aid_year (person, year, service, aid, deductible) VALUES ($1, $2, $3, 0, 0) \
                ON CONFLICT (person, year, service) DO UPDATE SET aid = aid_year.aid RETURNING aid, deductible";
     Ok(tx.read(sql, &key.args()).await?.first().map(|row| usage(row, 0)).unwrap_or_default())
 }
 
-/// Adds aid and deductible to an annual usage row. Both may be negative.
+/// Adds to the aid and deductible that a person has used for one year and service. The amounts in `more` may be negative.
 pub(crate) async fn add(tx: &mut Tx, key: &UsageKey, more: YearUsage) -> Result<(), Error> {
     let [person, year, service] = key.args();
     let sql = "UPDATE aid_year SET aid = aid + $4, deductible = deductible + $5 WHERE person = $1 AND year = $2 AND service = $3";
@@ -92,7 +94,7 @@ pub(crate) async fn add(tx: &mut Tx, key: &UsageKey, more: YearUsage) -> Result<
     Ok(())
 }
 
-/// Returns the aid that these persons have used together in a year, by service.
+/// Returns the total aid in fen that these `persons` (ID number hashes) have used in a year, by medical service.
 pub(crate) async fn aid_by_service(store: &Store, persons: &[String], year: i32) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT service, CAST(SUM(aid) AS BIGINT) FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) AND year = $2 \
                GROUP BY service";
@@ -100,7 +102,8 @@ pub(crate) async fn aid_by_service(store: &Store, persons: &[String], year: i32)
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Returns the pharmacy aid used in a year, by person. Each element of `holders` lists the keys of one patient.
+/// Returns the pharmacy aid in fen used in a year, by ID number hash. Each element of `holders` lists the hashes of all ID
+/// numbers of one patient.
 pub(crate) async fn pharmacy_aid(store: &Store, holders: &[Vec<String>], year: i32) -> Result<FxHashMap<String, i64>, Error> {
     let sql = "SELECT person, aid FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) \
                AND year = $2 AND COALESCE(service = 'pharmacy', FALSE)";
@@ -108,7 +111,8 @@ pub(crate) async fn pharmacy_aid(store: &Store, holders: &[Vec<String>], year: i
     Ok(store.read(sql, &args).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Locks and returns the pharmacy usage of each person and year, in sorted order so that two batches cannot deadlock.
+/// Locks and returns the pharmacy aid and deductible used by each `(ID number hash, year)`, creating missing rows. Locks in
+/// sorted order, so that two batches of offline sales cannot deadlock.
 pub(crate) async fn lock_pharmacy_usage(tx: &mut Tx, keys: BTreeSet<(String, i64)>) -> Result<PharmacyUsage, Error> {
     let rows = json!(keys).to_string();
     let sql = "INSERT INTO aid_year (person, year, service, aid, deductible) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), 'pharmacy', 0, 0 \
@@ -133,25 +137,29 @@ pub(crate) async fn save_pharmacy_usage(tx: &mut Tx, before: &PharmacyUsage, aft
     Ok(())
 }
 
-/// Returns whether a year is open for settlement. `first_day` is its first date, and `began` its start in Unix milliseconds.
+/// Returns whether aid may be settled for a year: its opening balances were imported, or the hub was already settling when the
+/// year began. `first_day` is its first date, and `began` its start in Unix milliseconds.
 pub(crate) async fn is_year_open(store: &Store, year: i32, first_day: &str, began: i64) -> Result<bool, Error> {
     Ok(!store.read(IS_OPEN, &[i64::from(year).into(), first_day.into(), began.into()]).await?.is_empty())
 }
 
-/// Opens a year for settlement. Returns false if it was opened before.
+/// Marks a year's opening balances as imported, which allows settlement for that year. Returns `false` if it was already
+/// marked.
 pub(crate) async fn open_year(tx: &mut Tx, year: i32) -> Result<bool, Error> {
     let sql = "INSERT INTO aid_opening (year) VALUES ($1) ON CONFLICT DO NOTHING";
     Ok(tx.execute(sql, &[i64::from(year).into()]).await? > 0)
 }
 
-/// Returns the stored opening balance for each element of `batch`, in the same order. A missing balance counts as zero.
+/// Returns the stored opening balance (aid and deductible used before the hub took over) for each person and service in
+/// `batch`, in the same order. A missing balance counts as zero.
 pub(crate) async fn stored_openings(tx: &mut Tx, batch: &[OpeningBalance<'_>], year: i32) -> Result<Vec<YearUsage>, Error> {
     let rows = tx.read(STORED, &[Arg::rows(batch.iter().map(|balance| &balance.person)), i64::from(year).into()]).await?;
     let stored: BTreeMap<(&str, &str), YearUsage> = rows.iter().map(|row| ((row.str(0), row.str(1)), usage(row, 2))).collect();
     Ok(batch.iter().map(|balance| stored.get(&(balance.person.as_str(), balance.service)).copied().unwrap_or_default()).collect())
 }
 
-/// Replaces opening balances of a year.
+/// Sets the opening balances (aid and deductible used before the hub took over) of a year, and corrects the annual totals by
+/// the difference from any earlier balances.
 pub(crate) async fn replace_openings(tx: &mut Tx, balances: &[&OpeningBalance<'_>], year: i32) -> Result<(), Error> {
     let rows = Arg::rows(balances.iter().map(|one| (&one.person, one.service, one.used.aid, one.used.deductible)));
     tx.execute(REPLACE, &[rows, i64::from(year).into()]).await?;

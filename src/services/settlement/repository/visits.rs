@@ -50,7 +50,8 @@ fn connection(row: &Row) -> StoredConnection {
     }
 }
 
-/// Connects an institution, or rotates its secret.
+/// Stores the settlement API credentials of a hospital or pharmacy. If it is already connected, its previous secret stays valid
+/// until `old_until`.
 pub(crate) async fn connect(tx: &mut Tx, new: NewConnection<'_>) -> Result<(), Error> {
     let sql = "INSERT INTO aid_site (institution, partner, networks, secret, old_secret, old_until, added_at, ended_at) \
                VALUES ($1, $2, $3, $4, '', 0, $5, 0) ON CONFLICT (institution) DO UPDATE SET partner = excluded.partner, \
@@ -68,25 +69,27 @@ pub(crate) async fn connect(tx: &mut Tx, new: NewConnection<'_>) -> Result<(), E
     Ok(())
 }
 
-/// Finds a currently connected institution.
+/// Loads the settlement API credentials of a hospital or pharmacy, or `None` if it is unknown or disconnected.
 pub(crate) async fn active_connection(store: &Store, institution: &str) -> Result<Option<StoredConnection>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM aid_site WHERE institution = $1 AND ended_at = 0");
     Ok(store.read(&sql, &[institution.into()]).await?.first().map(connection))
 }
 
-/// Lists all institutions, including disconnected ones.
+/// Lists the settlement API credentials of all hospitals and pharmacies, including disconnected ones.
 pub(crate) async fn connections(store: &Store) -> Result<Vec<StoredConnection>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM aid_site ORDER BY institution");
     Ok(store.read(&sql, &[]).await?.iter().map(connection).collect())
 }
 
-/// Disconnects an institution and returns its partner, or `None` if it was not connected.
+/// Ends a hospital's or pharmacy's access to the settlement API. Returns the slug of the partner whose agreement covered it, or
+/// `None` if it was not connected.
 pub(crate) async fn disconnect(tx: &mut Tx, institution: &str) -> Result<Option<String>, Error> {
     let sql = "UPDATE aid_site SET ended_at = $2 WHERE institution = $1 AND ended_at = 0 RETURNING partner";
     Ok(tx.read(sql, &[institution.into(), clock::millis().into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Returns the partner of a currently or formerly connected institution.
+/// Returns the slug of the partner whose agreement covers a currently or formerly connected hospital or pharmacy, or `None` if
+/// it was never connected.
 pub(crate) async fn partner_of(store: &Store, institution: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT partner FROM aid_site WHERE institution = $1";
     Ok(store.read(sql, &[institution.into()]).await?.first().map(|row| row.text(0)))
@@ -131,12 +134,12 @@ fn stored_visit(row: &Row) -> StoredVisit {
     }
 }
 
-/// Loads a visit.
+/// Loads a patient's registered visit to a hospital or pharmacy, in any state.
 pub(crate) async fn find(store: &Store, visit: VisitKey<'_>) -> Result<Option<StoredVisit>, Error> {
     Ok(store.read(FIND_VISIT, &visit.args()).await?.first().map(stored_visit))
 }
 
-/// Loads a visit inside a transaction.
+/// Loads a patient's registered visit to a hospital or pharmacy, in any state, inside a transaction.
 pub(crate) async fn find_in(tx: &mut Tx, visit: VisitKey<'_>) -> Result<Option<StoredVisit>, Error> {
     Ok(tx.read(FIND_VISIT, &visit.args()).await?.first().map(stored_visit))
 }
@@ -184,7 +187,8 @@ pub(crate) async fn cancel(tx: &mut Tx, visit: VisitKey<'_>) -> Result<(), Error
     Ok(())
 }
 
-/// Locks a visit against cancellation. Returns false if it is cancelled, or has another person, service or admission date.
+/// Locks a patient's visit against cancellation until the transaction ends. Returns `false` if it is missing or cancelled, or
+/// has another `person` (ID number hash), service or admission date.
 pub(crate) async fn lock(tx: &mut Tx, visit: VisitKey<'_>, person: &str, service: &str, admit_date: &str) -> Result<bool, Error> {
     let sql = "UPDATE aid_visit SET state = state WHERE institution = $1 AND visit_no = $2 AND state <> 'CANCELLED' \
                AND person = $3 AND service = $4 AND admit_date = $5";
@@ -209,7 +213,8 @@ pub(crate) async fn mark_reversed(tx: &mut Tx, settle_no: &str) -> Result<(), Er
     Ok(())
 }
 
-/// Stores or replaces a visit's pre-settlement.
+/// Stores or replaces a visit's pre-settlement: the hash of the bill and the computed `aid` in fen, which the final settlement
+/// must match.
 pub(crate) async fn save_presettlement(store: &Store, visit: VisitKey<'_>, request_hash: String, aid: i64) -> Result<(), Error> {
     let sql = "INSERT INTO presettlement (institution, visit_no, request_hash, aid, at) VALUES ($1, $2, $3, $4, $5) \
                ON CONFLICT (institution, visit_no) DO UPDATE SET request_hash = excluded.request_hash, aid = excluded.aid, at = excluded.at";
@@ -237,7 +242,8 @@ pub(crate) struct ExpenseTotals {
     pub amount: i64,
 }
 
-/// Stores a chunk in place of the chunks that it supersedes, and returns the settlement's new totals.
+/// Stores an uploaded chunk of a settlement's itemized expense lines. Deletes stored chunks that overlap it, or that follow it
+/// if it is final. Returns the number and sum of the settlement's stored lines.
 pub(crate) async fn save_expense_chunk(tx: &mut Tx, chunk: ExpenseChunk<'_>) -> Result<ExpenseTotals, Error> {
     let sql = "INSERT INTO aid_lines (settle_no, first, lines, amount, body, at) VALUES ($1, $2, $3, $4, $5, $6) \
                ON CONFLICT (settle_no, first) DO UPDATE SET lines = excluded.lines, amount = excluded.amount, body = excluded.body, at = excluded.at";

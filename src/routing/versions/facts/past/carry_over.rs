@@ -38,13 +38,14 @@ pub(super) fn of(dataset: &str) -> Option<CarryOverFn> {
     }
 }
 
-/// Removes and returns the earlier cases that ended under the same key, each with its `division`. They count as separate
-/// records.
+/// Removes and returns the earlier, ended assistance cases that a case's stored fields keep under the same source key, each
+/// with its `division`. They count as separate records.
 pub fn earlier_cases(case: &mut Value) -> Vec<Value> {
     take_out(case, CASES)
 }
 
-/// Removes and returns an allowance's former accounts, each with the last month in which it was used.
+/// Removes and returns the former bank accounts from an allowance's stored fields, each as the account hash and the last month
+/// (`YYYYMM`) in which it was used.
 pub fn former_accounts(allowance: &mut Value) -> Vec<[String; 2]> {
     take_out(allowance, ACCOUNTS)
 }
@@ -57,7 +58,8 @@ pub fn terms(institution: &Value) -> Vec<ContractTerm> {
     terms
 }
 
-/// Removes the history from a fact's body for display, because it may belong to another county.
+/// Removes earlier cases, former accounts and earlier contract terms from a supervision fact's body for display, because they
+/// may belong to another county.
 pub fn without_history(mut body: Value) -> Value {
     for field in [CASES, ACCOUNTS, TERMS] {
         take_out::<Value>(&mut body, field);
@@ -65,8 +67,8 @@ pub fn without_history(mut body: Value) -> Value {
     body
 }
 
-/// Carries over the history of an assistance case. A case without a start date is known from its first record, and a new
-/// application keeps the ended cases.
+/// Copies the history of an assistance case from its `previous` version into the fields `new` of the next version. A case
+/// without a start date keeps the day of its first record, and a new application keeps the ended cases.
 fn case(previous: &FactVersion, fact: &Fact, new: &mut Value) {
     if previous.is_deleted {
         return;
@@ -109,8 +111,8 @@ fn is_over(case: &Value) -> bool {
     matches!(text(case, "status"), "SUSPENDED" | "TERMINATED")
 }
 
-/// Returns whether a termination really is a refusal, for sources that have no refused state. A late closure does not count,
-/// because the case may have been granted unobserved or reviewed twice.
+/// Returns whether an assistance case that is `TERMINATED` in version `new`, dated `day`, was really refused, for sources that
+/// have no refused state. A late closure does not count, because the case may have been granted unobserved or reviewed twice.
 fn was_refused(old: &Value, new: &Value, day: &str) -> bool {
     let has_granted_step = new["history"].as_array().into_iter().flatten().any(|step| is_granted(text(step, "step")));
     if new["status"] != "TERMINATED"
@@ -125,8 +127,8 @@ fn was_refused(old: &Value, new: &Value, day: &str) -> bool {
     old[GRANTED] == false || !is_over(old) && !is_granted(text(old, "status")) && days.is_some_and(|days| days <= DAYS_TO_DECIDE)
 }
 
-/// Returns the day of the first version that stopped a granted case. A source without an application date gives the date of
-/// the last change.
+/// Returns the day of the first version that suspended or terminated a granted assistance case, or `None` unless `new` is such
+/// a stopped case. `day` is the date of `new`. A source without an application date gives the date of the last change.
 fn gave_until<'a>(old: &'a Value, new: &Value, day: &'a str) -> Option<&'a str> {
     if is_granted(text(old, "status")) { Some(day) } else { old[GAVE_UNTIL].as_str() }.filter(|_| is_over(new))
 }
@@ -136,7 +138,8 @@ fn is_cared_for(case: &Value) -> bool {
     matches!(text(case, "self_care"), "2" | "3")
 }
 
-/// Returns the day from which a person has needed care, if the hub observed the change.
+/// Returns the day from which a person has needed care: the day of `fact` if the `old` version showed them as self-reliant,
+/// otherwise the day stored in `old`. Returns `None` if the hub never observed the change.
 fn cared_from<'a>(old: &'a Value, fact: &'a Fact) -> Option<&'a str> {
     if text(old, "self_care") == "1" { Some(&fact.day) } else { old[CARED_FROM].as_str() }
 }
@@ -163,7 +166,8 @@ fn last_changed(case: &Value) -> Option<&str> {
     text(case["history"].as_array()?.last()?, "at").get(..10)
 }
 
-/// Carries over an allowance's end date and former accounts, which most sources do not report but the hub has observed.
+/// Adds an allowance's end date and former bank accounts to the fields `new`, based on its `previous` version if both concern
+/// the same person. Most sources do not report them, but the hub has observed them.
 fn allowance(previous: &FactVersion, fact: &Fact, new: &mut Value) {
     if !previous.shares_person(fact) {
         return;
@@ -182,8 +186,8 @@ fn allowance(previous: &FactVersion, fact: &Fact, new: &mut Value) {
     }
 }
 
-/// Carries over earlier contract terms, because December's bills arrive in January. A version that starts within a term
-/// corrects it, and a deleted contract leaves no history.
+/// Copies an institution's earlier contract periods from its `previous` version into the fields `new`, because December's bills
+/// arrive in January. A version that starts within a period corrects it, and a deleted contract leaves no history.
 fn contract(previous: &FactVersion, fact: &Fact, new: &mut Value) {
     if previous.is_deleted {
         return;

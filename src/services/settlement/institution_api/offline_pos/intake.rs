@@ -75,8 +75,8 @@ impl InstitutionApi {
         Ok(())
     }
 
-    /// Inserts the sale numbers and returns those that are new, which this call must process. A concurrent duplicate batch
-    /// waits.
+    /// Inserts a row for each offline sale of a pharmacy terminal, and returns the serial numbers (`seq`) of those that are
+    /// new, which this call must process. A concurrent duplicate batch waits.
     async fn claim_sale_numbers(
         &self,
         tx: &mut Tx,
@@ -99,8 +99,9 @@ impl InstitutionApi {
         Ok(clearing::claim_sales(tx, till.key(), &till.contract.county, received_at, &new).await?)
     }
 
-    /// Loads these persons' sales that the hub received after the batch's first sale was made. Reversed sales are excluded,
-    /// because they cost nothing and may be made again.
+    /// Loads, by hash of the buyer's ID number, this pharmacy's other offline sales to the buyers in `new_sales` that the hub
+    /// received after the earliest new sale was made. Reversed sales are excluded, because they cost nothing and may be made
+    /// again.
     async fn unsynced_sales(
         &self,
         tx: &mut Tx,
@@ -123,7 +124,8 @@ impl InstitutionApi {
     }
 }
 
-/// Writes the settlements, annual usage and sale outcomes, with one statement each.
+/// Stores the settlements, the buyers' annual aid usage and the outcomes for a batch of offline sales, with one SQL statement
+/// each. Each outcome comes with its sale's serial number. `before` and `years` are the usage before and after the batch.
 async fn write(
     tx: &mut Tx,
     till: &OfflineTerminal<'_>,

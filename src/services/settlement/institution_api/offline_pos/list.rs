@@ -30,7 +30,8 @@ use model::clock;
 const BATCH: usize = 1_000;
 
 impl InstitutionApi {
-    /// Returns the signed eligibility list for the caller's county.
+    /// Returns the signed list of hashed ID numbers and remaining allowances that the calling pharmacy's terminal uses to grant
+    /// aid offline. It covers the pharmacy's county and is cached. Fails for hospitals.
     pub(in super::super) async fn till_list(&self, caller: &Caller) -> Result<Value, Error> {
         let today = clock::today();
         let contract = self.contract(caller, today).await?;
@@ -83,8 +84,8 @@ impl InstitutionApi {
         Ok(json!({ "list": list, "signature": signature, "public_key": text(key.verifying_key().as_bytes()) }))
     }
 
-    /// Returns the remaining offline allowance of each ID number that is entitled in the county. People who have moved away
-    /// still have records there and are filtered out.
+    /// Returns the aid in yuan that a pharmacy may still grant offline to each of these resident ID numbers that is entitled in
+    /// the county, given by all its codes. People who have moved away still have records there and are filtered out.
     async fn offline_allowances(&self, numbers: &[String], county: &[String]) -> Result<Vec<(String, Decimal)>, Error> {
         let (today, policy) = (clock::today(), self.settlements.policy()?);
         let queries: Vec<_> = numbers.iter().map(|number| (number.clone(), today)).collect();
@@ -101,15 +102,15 @@ impl InstitutionApi {
     }
 }
 
-/// Returns how much a terminal may grant a person who has `used` this many fen this year. Aid that requires an application is
-/// never granted at the counter, online or offline.
+/// Returns the aid in yuan, at most `limit`, that an offline pharmacy terminal may grant a person who has `used` this many fen
+/// this year. Returns `None` if nothing is left, or if the aid requires an application, which is never granted at the counter.
 fn allowed(rule: &Rule, used: i64, limit: Decimal) -> Option<Decimal> {
     let left = rule.annual_cap.map_or(limit, |cap| (cap - yuan(used)).min(limit));
     (rule.one_stop && left > Decimal::ZERO).then_some(left)
 }
 
-/// Returns a list's expiry time. The addition saturates, because a policy without a limit sets more hours than the calendar
-/// has.
+/// Returns the RFC 3339 time `hours` after `made`, at which an offline eligibility list expires. The addition saturates,
+/// because a policy without a limit sets more hours than the calendar has.
 fn expiry(made: OffsetDateTime, hours: u32) -> String {
     clock::rfc3339(made.saturating_add(Duration::hours(i64::from(hours))))
 }

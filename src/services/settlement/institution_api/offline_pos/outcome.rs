@@ -35,8 +35,9 @@ pub(super) struct SaleOutcome {
 }
 
 impl InstitutionApi {
-    /// Computes a sale's outcome. `used` is the person's total annual aid and deductible so far. `year` is the usage row of
-    /// the ID number shown, and is updated.
+    /// Splits the aid that a pharmacy granted in an offline sale into the amount that the policy allows and the county's loss.
+    /// `person` is the hash of the buyer's ID number, and `used` the buyer's total annual aid and deductible so far. `year` is
+    /// that ID number's usage row, and is updated.
     pub(super) fn settle_sale(
         &self,
         till: &OfflineTerminal<'_>,
@@ -103,8 +104,8 @@ impl InstitutionApi {
         }
     }
 
-    /// Returns why the terminal should not have made this sale, in which case the pharmacy bears the cost. `open` is the
-    /// person's other unreported aid in fen.
+    /// Returns why the pharmacy terminal should not have made this offline sale, in which case the pharmacy bears the cost, or
+    /// `None` if it was within the limits. `open` is the buyer's other aid, in fen, that was not yet reported to the hub.
     pub(super) fn limit_violation(&self, till: &OfflineTerminal<'_>, sale: &OfflineSale, open: i64) -> Option<&'static str> {
         let rules = &till.policy.pharmacy;
         if !till.contract.is_valid_on(sale.sold_on) {
@@ -121,8 +122,8 @@ impl InstitutionApi {
     }
 }
 
-/// Returns why a sale needs no settlement. A sale that only uses the deductible still gets one, as online, so that a reversal
-/// can restore it.
+/// Returns why an offline sale needs no settlement because it yields no aid, or `None` if it needs one. A sale that only uses
+/// the deductible still gets one, as online, so that a reversal can restore it.
 fn nothing_to_settle(computed: &ComputedAid) -> Option<&'static str> {
     let reason = if computed.capped { "the cap of the year is used up" } else { "the policy gives nothing for this sale" };
     (computed.aid_pay.is_zero() && computed.deductible_used.is_zero()).then_some(reason)

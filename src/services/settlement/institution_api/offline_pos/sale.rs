@@ -35,7 +35,8 @@ pub(super) struct OfflineSale {
 }
 
 impl OfflineSale {
-    /// Parses and validates a sale. `received_at` is when its batch arrived, in Unix milliseconds.
+    /// Parses and validates one offline sale from a pharmacy terminal. `received_at` is when its batch arrived, in Unix
+    /// milliseconds.
     ///
     /// # Errors
     /// The first invalid field, with its JSON pointer.
@@ -52,8 +53,8 @@ impl OfflineSale {
         Ok(Self { content: sale.hashed(&sale.amounts, hash), ..sale })
     }
 
-    /// Returns whether a stored hash matches this sale. The hash distinguishes an omitted amount (`0`) from `0.00`, so all
-    /// combinations are tried.
+    /// Returns whether the `stored` content hash of an earlier upload matches this sale. The hash distinguishes an omitted
+    /// amount (`0`) from `0.00`, so all combinations are tried.
     pub(super) fn matches_hash(&self, stored: &str, hash: &KeyedHash) -> bool {
         let spelled = |stated: u32| {
             let mut amounts = self.amounts.clone();

@@ -29,8 +29,9 @@ const MAX_SALES: usize = 500;
 const GAPS: usize = 100;
 
 impl InstitutionApi {
-    /// Processes a batch of offline sales, and returns their outcomes and the gaps in their numbering. Resending a sale
-    /// returns the same outcome.
+    /// Settles a batch of offline sales from a pharmacy terminal, and returns their outcomes and the gaps in the terminal's
+    /// numbering. Resending a sale returns the same outcome. `first_received_at` is the original arrival time of a batch that
+    /// is re-entered after a restore.
     pub(in super::super) async fn till_sales(
         &self,
         caller: &Caller,
@@ -83,7 +84,8 @@ impl InstitutionApi {
         Ok(json!({ "results": results, "missing": gaps(&self.settlements.store, caller.institution.as_str(), &name).await? }))
     }
 
-    /// Loads the outcomes from the database, so that new and repeated sales get the same response.
+    /// Loads the stored outcomes of these offline sales as JSON, so that new and repeated sales get the same response. A sale
+    /// whose serial number was already used for different content gets an error instead.
     async fn outcomes(&self, till: &OfflineTerminal<'_>, sales: &[OfflineSale]) -> Result<Vec<Value>, Error> {
         let numbers: Vec<i64> = sales.iter().map(|sale| sale.seq).collect();
         let sent: BTreeMap<i64, &OfflineSale> = sales.iter().map(|sale| (sale.seq, sale)).collect();
@@ -108,8 +110,8 @@ impl InstitutionApi {
     }
 }
 
-/// Returns the inclusive ranges of sequence numbers that a terminal has skipped. Each precedes a sale that arrived without
-/// its predecessor.
+/// Returns the inclusive ranges of sale serial numbers that the pharmacy terminal `till` has skipped, limited to the oldest and
+/// the newest ranges. Each precedes a sale that arrived without its predecessor.
 async fn gaps(store: &Store, institution: &str, till: &str) -> Result<BTreeSet<[i64; 2]>, db::Error> {
     let mut gaps = BTreeSet::new();
     // Old gaps that are never filled must not hide new gaps.

@@ -11,7 +11,8 @@ pub(super) struct SyncedSale {
     pub is_own: bool,
 }
 
-/// Returns the peak amount of other unreported aid, in fen, for a sale made at `sold_at` and received at `now`.
+/// Returns the peak amount of aid, in fen, from a buyer's other offline sales (`synced`) that the hub did not yet know of, for
+/// a sale made at `sold_at` and received at `now`.
 ///
 /// Later sales from the same terminal count too, because batches may arrive in any order. A terminal's clock may be ahead, so
 /// sale times are capped at the time of receipt.

@@ -43,12 +43,14 @@ struct Balance {
 }
 
 impl Balances {
-    /// Creates an empty set of balances. Importing it unchanged declares that no aid was paid outside the hub in that year.
+    /// Creates an empty set of opening balances (aid that patients used in `year` before the hub took over). Importing it
+    /// unchanged declares that no aid was paid outside the hub in that year.
     pub fn new(year: i32) -> Self {
         Self { year, rows: BTreeMap::new(), files: Vec::new() }
     }
 
-    /// Adds the rows of a file, and returns its errors. After any error the balances must not be imported.
+    /// Parses the CSV `text` of the file `name`, adds its rows to these opening balances, and returns its errors. After any
+    /// error the balances must not be imported.
     #[must_use]
     pub fn add_file(&mut self, name: &str, text: &str) -> Vec<Fault> {
         self.files.push(name.to_owned());
@@ -126,7 +128,8 @@ fn split_header(text: &str, separator: u8) -> Option<(StringRecord, impl Iterato
     Some((header, rows))
 }
 
-/// Returns the line number that an editor shows. The CSV reader's own position is before any empty lines that it skipped.
+/// Returns the line number of the CSV record `cells` in `text`, as an editor shows it. The CSV reader's own position is before
+/// any empty lines that it skipped.
 fn line_of(text: &str, cells: &StringRecord) -> u64 {
     let Some(position) = cells.position() else { return 0 };
     let rest = usize::try_from(position.byte()).ok().and_then(|start| text.get(start..)).unwrap_or_default();

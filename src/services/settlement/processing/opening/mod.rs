@@ -38,8 +38,9 @@ pub struct ImportReport {
 }
 
 impl SettlementService {
-    /// Stores the balances in one transaction and opens their year for settlement. A balance replaces the one that was imported for
-    /// the same person, year and service, so the import is idempotent.
+    /// Stores in one transaction the aid and deductible that patients used in a year before the hub took over, and enables
+    /// settlement for that year. A balance replaces the one that was imported for the same person, year and service, so the
+    /// import is idempotent.
     ///
     /// # Errors
     /// The database fails.
@@ -75,7 +76,8 @@ impl SettlementService {
         Ok(report)
     }
 
-    /// Fails if patients may have used caps of this year that the hub does not know about.
+    /// Fails if the opening balances of `year` (aid paid before the hub took over) are required and missing, because patients
+    /// may have used part of their annual caps without the hub knowing.
     pub(super) async fn require_opening_balances(&self, year: i32) -> Result<(), Error> {
         let Some(opened) = self.opened_years.as_ref().filter(|opened| !opened.contains_key(&year)) else { return Ok(()) };
         let first_day = format!("{year:04}-01-01");
@@ -93,7 +95,8 @@ impl SettlementService {
     }
 }
 
-/// Writes the balances that differ from the stored ones, and counts them.
+/// Writes the opening balances (aid used before the hub took over) that differ from the stored ones, and counts them as added
+/// or corrected in `report`.
 async fn replace(tx: &mut Tx, batch: &[OpeningBalance<'_>], report: &mut ImportReport) -> Result<(), db::Error> {
     let stored = usage::stored_openings(tx, batch, report.year).await?;
     let mut changed = Vec::new();
