@@ -37,7 +37,8 @@ pub(crate) fn take_mapping_context(body: &mut Value) -> (Option<Value>, Option<i
     (context.get("header").cloned(), context.get("clock").and_then(Value::as_i64))
 }
 
-/// Returns the dead letter id for a row. It is derived from the row's origin, so reading the row again creates no duplicate.
+/// Returns the dead letter id for a row of the source object `object`. It is derived from the row's origin (its location in the
+/// source), so reading the row again creates no duplicate.
 pub fn dead_letter_id(system: &System, object: &str, origin: &str) -> String {
     match origin.strip_prefix(DEAD_LETTER_ORIGIN_PREFIX) {
         Some(id) => id.to_owned(),
@@ -45,13 +46,13 @@ pub fn dead_letter_id(system: &System, object: &str, origin: &str) -> String {
     }
 }
 
-/// Returns the part of an origin that identifies the file or archive member.
+/// Returns the part of a row's origin (its location in the source) before `#`, which identifies the file or archive member.
 pub fn file_origin(origin: &str) -> &str {
     origin.split('#').next().unwrap_or_default()
 }
 
-/// Returns the origins of file-level dead letters that cover this row: one for the file and, in an archive, one for the
-/// member.
+/// Returns the origins (source locations) that whole-file dead letters covering the row at `origin` would have: one for the
+/// file and, in an archive, one for the member.
 pub fn file_level_origins(origin: &str) -> Vec<String> {
     let part = file_origin(origin);
     let file = part.split('/').next().unwrap_or_default();
@@ -62,7 +63,8 @@ pub fn file_level_origins(origin: &str) -> Vec<String> {
     origins
 }
 
-/// Returns the origins that this row had in earlier deliveries of the same file content, which the file source numbers with `~N`.
+/// Returns the origins (source locations) that the row at `origin` had in earlier deliveries of the same file content, which
+/// the file source numbers with `~N`. Empty for a first delivery.
 pub fn earlier_origins(origin: &str) -> Vec<String> {
     let Some((digest, rest)) = origin.split_once('~') else { return Vec::new() };
     let (repeat, suffix) = rest.split_at(rest.find(['#', '/']).unwrap_or(rest.len()));

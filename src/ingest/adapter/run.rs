@@ -117,8 +117,8 @@ impl Poller {
         self.rereader.as_ref().is_some_and(|rereader| rereader.stall.is_stalled())
     }
 
-    /// Waits until the next poll is due or an operator requests one. Pending rereads run during the wait, and resume after
-    /// the next regular poll.
+    /// Waits for `wait`, or until an operator requests a poll after `last_request`. Pending rereads run during the wait, and
+    /// resume after the next regular poll. `drained` says that the last poll succeeded.
     async fn wait_for_next_poll(&mut self, wait: Duration, last_request: i64, drained: bool) {
         let (until, cancel) = (Instant::now() + wait, self.shared.cancel.clone());
         let slug = self.spec.slug.clone();
@@ -185,11 +185,11 @@ impl Poller {
         step.unwrap_or_else(|_| Err("the reread panicked on a row".to_owned().into()))
     }
 
-    /// Runs one poll: reads every object to its end. Returns the reason of the last failure, if any.
+    /// Runs one poll: reads every source object (table or file pattern) to its end. Returns the reason of the last failure, if
+    /// any.
     ///
-    /// If an object fails because of the database, or its source asks for it, later objects with the same datasets are
-    /// skipped. Otherwise they would overtake its records, which would then be stale and never delivered. A bus outage is
-    /// waited out.
+    /// If an object fails because of the database, or its source asks for it, later objects with the same datasets are skipped.
+    /// Otherwise they would overtake its records, which would then be stale and never delivered. A bus outage is waited out.
     async fn poll_once(&mut self) -> Option<String> {
         let (mut failed, mut blocked) = (None, Vec::<Dataset>::new());
         for next in 0..self.objects.len() {
@@ -247,7 +247,8 @@ impl From<sources::Error> for PollFailure {
     }
 }
 
-/// Reads and ingests one object until it has no more data.
+/// Reads and ingests batches of one source object (table or file pattern) until it has no more data, or polling is paused or
+/// cancelled. Clears `idle` when rows arrive.
 async fn drain(
     object: &str,
     source: &mut dyn Source,

@@ -21,15 +21,16 @@ const MAX_RESPONSE_BYTES: u64 = 8 << 20;
 /// A callback that opens an input at its start.
 pub type Opener<'a> = dyn Fn() -> Result<Box<dyn Input>, Vec<Fault>> + 'a;
 
-/// Finds the object that a file name belongs to, by name prefix or `files` pattern. If the adapter has only one object, it
-/// matches every name.
+/// Finds the adapter's source object (table or file pattern) that a file belongs to, by the prefix `<object>.` or by its
+/// `files` patterns. An adapter's only object matches every name. Returns `None` if no object matches.
 pub fn object_for_file<'a>(spec: &'a AdapterSpec, name: &str) -> Option<&'a ObjectSpec> {
     let name = name.to_lowercase();
     let fits = |object: &&ObjectSpec| name.starts_with(&format!("{}.", object.name.to_lowercase())) || is_file_of(object, &name);
     spec.objects.iter().find(fits).or_else(|| spec.objects.first().filter(|_| spec.objects.len() == 1))
 }
 
-/// Returns whether the object's `archive` or `files` patterns match `name`, which must be lowercase.
+/// Returns whether the file name `name`, which must be lowercase, matches the source object's `archive` patterns or, if it has
+/// none, its `files` patterns.
 pub fn is_file_of(object: &ObjectSpec, name: &str) -> bool {
     let globs = object.options.get("archive").or_else(|| object.options.get("files"));
     let texts = globs.and_then(toml::Value::as_array).map(|globs| globs.iter().filter_map(toml::Value::as_str).collect());
@@ -46,7 +47,8 @@ pub struct RowCounts {
     pub hidden: u64,
 }
 
-/// Decodes a file and calls `each` for every row in order, without collecting the rows.
+/// Decodes the file at `path` in the source object's format and calls `each` with every row, or the row's errors, in order.
+/// Returns the counts of skipped and hidden rows.
 ///
 /// # Errors
 /// The whole file is rejected.
@@ -59,7 +61,8 @@ pub fn stream(
     read(spec, &with_required_columns(object), path, &mut |row| each(row.map_err(|bad| bad.faults)))
 }
 
-/// Like [`rows_of`], but rejects a file that lacks a column which the program reads, as the hub does.
+/// Decodes a sample file into its valid and its rejected rows. Unlike [`rows_of`], rejects a file that lacks a column which the
+/// mapping script reads, as the running hub does.
 pub fn checked_rows_of(spec: &AdapterSpec, object: &ObjectSpec, path: &Path) -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
     rows_of(spec, &with_required_columns(object), path)
 }
@@ -70,13 +73,15 @@ fn with_required_columns(object: &ObjectSpec) -> ObjectSpec {
     checked
 }
 
-/// Decodes a golden sample and returns its valid and its rejected rows.
+/// Decodes a golden sample (an example input file of an adapter) and returns its valid and its rejected rows. Fails if the file
+/// as a whole is invalid.
 pub fn rows_of(spec: &AdapterSpec, object: &ObjectSpec, path: &Path) -> Result<(Vec<Row>, Vec<BadRow>), Vec<Fault>> {
     let file = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     rows_in(spec, object, path, &|| open(path, &file))
 }
 
-/// Like [`rows_of`], for a sample that is not stored at `path`. `input` opens it, and may be called twice.
+/// Decodes a sample that is not stored at `path` into its valid and its rejected rows. `path` only supplies the file name.
+/// `input` opens the content, and may be called twice.
 pub fn rows_in(
     spec: &AdapterSpec,
     object: &ObjectSpec,
@@ -136,7 +141,8 @@ fn read_from(
     Ok(RowCounts { skipped: rows.skipped_rows(), hidden: rows.hidden() })
 }
 
-/// Opens a row reader on a sample, which is either a SOAP response or a file in one of the formats.
+/// Opens a row reader on a sample file, which is either a SOAP response or a file in the source object's format. A file is
+/// first verified as a whole.
 fn rows(spec: &AdapterSpec, object: &ObjectSpec, path: &Path, input: &Opener<'_>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
     if spec.kind == SourceKind::Soap && has_extension(path, "xml") {
         let unreadable = |error| vec![formats::read_failed_error(&error)];

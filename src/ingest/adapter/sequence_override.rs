@@ -30,7 +30,7 @@ use sources::{
 };
 use versions::repository::objects::{LatestSequence, latest_sequences};
 
-/// A row belongs to an object that the adapter does not have.
+/// A row belongs to a source object (table or file pattern) that the adapter does not have.
 const UNKNOWN_OBJECT: Code = Code::new(3040);
 
 /// How far overrides may have moved a version past the start of its day, at one millisecond each.
@@ -48,7 +48,8 @@ pub(crate) struct BatchInput<'a> {
     pub now: OffsetDateTime,
 }
 
-/// The sequences that replace the records' own. Nearly always empty.
+/// The sequences (version numbers) that replace those computed by the mapping script, by row and output index. Nearly always
+/// empty.
 #[derive(Default)]
 pub(crate) struct SequenceOverrides(FxHashMap<OutputIndex, i64>);
 
@@ -64,7 +65,8 @@ impl OriginalIds {
 }
 
 impl SequenceOverrides {
-    /// Maps the row at index `number`, and applies the sequence overrides to its outputs.
+    /// Runs the mapping script on `row`, which is at index `number` in its batch, and replaces the sequences of the overridden
+    /// outputs. Returns the outputs, and the event ids that the overridden outputs had before.
     pub fn map(
         &self,
         spec: &AdapterSpec,
@@ -91,7 +93,8 @@ impl SequenceOverrides {
 }
 
 impl BatchInput<'_> {
-    /// Maps the batch, and maps it again if any of its `records` needs a sequence override.
+    /// Maps the batch with `map`, and maps it again if any record needs a higher sequence to supersede its stored latest
+    /// version. `records` extracts the events from the result of `map`.
     ///
     /// # Errors
     /// The database failed, or a mapping script does not compile. The rows are not rejected for that, and stay in their source.
@@ -111,7 +114,8 @@ impl BatchInput<'_> {
         Ok(if overrides.0.is_empty() { mapped } else { map(&overrides) })
     }
 
-    /// Compares the records that may need an override with the latest versions of their objects.
+    /// Returns the raised sequences for those `records` that are newer than their stored latest version despite an older time,
+    /// because the hub's clock was ahead or a deleted key has reappeared.
     async fn find_overrides(&self, store: &Store, records: &[(OutputIndex, &Event)]) -> Result<SequenceOverrides, Error> {
         let deletions = reappeared::deletions(store, &self.spec.slug, self.batch.load.as_ref()).await?;
         let reads_clock = self.spec.objects.iter().any(|object| object.mapper.reads_clock());
@@ -135,7 +139,8 @@ impl BatchInput<'_> {
         self.now.unix_timestamp() * 1_000
     }
 
-    /// Whether a version dates from after the first read of a file that is being reread. If so, it really is later.
+    /// Whether a stored version's `sequence` (Unix milliseconds) lies between the first read of the file being reread and now,
+    /// so that the version really is later than the file. Returns `false` outside a reread.
     fn is_after_first_read(&self, sequence: i64) -> bool {
         self.batch.first_read.is_some_and(|first| first.at < sequence && sequence <= clock::millis())
     }
@@ -182,16 +187,17 @@ impl BatchInput<'_> {
         outputs.into_iter().find(|output| output.index == index)
     }
 
-    /// Whether the record may be a reappeared key. Not if an object without loads also feeds the dataset, because the deletion
-    /// may come from that object.
+    /// Whether a mapped record may be one that a full load deleted and that has now reappeared. Returns `false` if a source
+    /// object without the `load` option also feeds the dataset, because the deletion may come from there.
     fn may_have_reappeared(&self, output: &Mapped) -> bool {
         let mut producers = self.spec.objects.iter().filter(|object| object.datasets.contains(&output.dataset));
         output.op == Op::Upsert && output.is_ordered_by_time() && producers.all(|object| load::has_options(&object.options))
     }
 }
 
-/// Whether the `last` sequence is newer than a clock-dated record only because the clock was ahead. A version from this morning
-/// really is newer than `%today`, because a file read at noon may have been written at night.
+/// Whether the stored sequence `last` exceeds `sequence`, that of a record dated by the hub's clock, only because the clock was
+/// once ahead. A version from this morning really is newer than `%today`, because a file read at noon may have been written at
+/// night.
 fn clock_was_ahead(last: i64, sequence: i64, now: i64) -> bool {
     last > now || last.saturating_sub(sequence) < MAX_OVERRIDE_DRIFT_MS
 }

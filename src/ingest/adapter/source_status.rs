@@ -27,8 +27,8 @@ const MAX_COLUMNS: usize = 400;
 /// the doctor.
 pub const LEFT_OUT: &str = "left out at the start";
 
-/// Records which sources were opened at startup and which were left out. For an opened source it only clears an earlier
-/// [`LEFT_OUT`] status, because a push source has no poll that would clear it.
+/// Marks the source systems in `left_out`, which could not be opened at startup, as failing in the database. For those in
+/// `opened` it only clears an earlier [`LEFT_OUT`] status, because a push source has no poll that would clear it.
 pub async fn record_startup(store: Store, opened: Vec<String>, left_out: Vec<String>) {
     let recorded = async {
         if !opened.is_empty() {
@@ -58,7 +58,8 @@ pub async fn systems_failing_with(store: &Store, code: Code) -> Result<Vec<Strin
 pub(super) struct PollStatusWriter(Option<(bool, Instant)>);
 
 impl PollStatusWriter {
-    /// Records the result of a poll, unless the same result was written recently. `failed` is the reason of a failure.
+    /// Writes a source system's poll status to the database, unless the same outcome was written within `REFRESH_INTERVAL`.
+    /// `failed` is the reason of a failure, or `None` for success.
     pub async fn persist(&mut self, store: &Store, system: &System, failed: Option<&str>) {
         let is_ok = failed.is_none();
         if self.0.is_some_and(|(was_ok, at)| was_ok == is_ok && at.elapsed() < REFRESH_INTERVAL) {
@@ -80,7 +81,7 @@ pub(super) struct ObservedColumns {
 }
 
 impl ObservedColumns {
-    /// Samples rows of a batch and updates the observed columns.
+    /// Samples rows of a batch and updates, in memory, the column names seen for each source object (table or file pattern).
     pub fn observe_rows(&mut self, rows: &[Row]) {
         // Always include the last row, which may come from the newest of several files.
         for row in rows.iter().step_by(rows.len() / SAMPLE_ROWS + 1).chain(rows.last()) {
@@ -107,7 +108,8 @@ impl ObservedColumns {
         }
     }
 
-    /// Writes the changed column lists in the batch's transaction. Only names are stored, with personal numbers masked.
+    /// Writes the column names of each source object whose columns changed, in the batch's transaction. Only names are stored,
+    /// with personal numbers masked.
     pub async fn persist(&mut self, tx: &mut Tx, system: &System) -> Result<(), Error> {
         if self.changed.is_empty() {
             return Ok(());

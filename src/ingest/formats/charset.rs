@@ -86,7 +86,8 @@ pub(super) fn nul_error() -> Fault {
         .hint("the file may be damaged, binary, or UTF-16 without a byte order mark")
 }
 
-/// Decodes a chunk of a stream and appends it to `out` as UTF-8. Each malformed sequence is replaced with `replacement`.
+/// Decodes a chunk of a stream and appends it to `out` as UTF-8. Each malformed sequence is replaced with `replacement`. `last`
+/// marks the final chunk.
 pub fn decode_piece(decoder: &mut Decoder, bytes: &[u8], last: bool, replacement: &[u8], out: &mut Vec<u8>) {
     let mut from = 0;
     loop {
@@ -156,7 +157,8 @@ impl CharsetDetector {
         }
     }
 
-    /// Returns an error for the whole file if every non-ASCII row is in the other charset.
+    /// Returns an error for the whole file if every non-ASCII row looks like UTF-8 although `charset` declares GB18030, or the
+    /// reverse. Otherwise returns `None`.
     pub fn mismatch_error(&self, charset: Charset) -> Option<Fault> {
         if self.mismatched_rows == 0 || self.mismatched_rows < self.non_ascii_rows {
             return None;

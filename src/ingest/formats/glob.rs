@@ -13,7 +13,8 @@ pub fn matches(glob: &str, name: &str) -> bool {
     Pattern::new(&library_syntax(glob)).is_ok_and(|pattern| pattern.matches_with(name, OPTIONS))
 }
 
-/// Removes the meanings that only the library knows: `[` is an ordinary character, and `**` is the same as `*`.
+/// Converts a file name pattern to the syntax of the `glob` crate, so that `[` is an ordinary character and `**` is the same as
+/// `*`.
 fn library_syntax(glob: &str) -> String {
     let mut pattern = String::with_capacity(glob.len());
     for c in glob.chars() {

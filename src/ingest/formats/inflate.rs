@@ -54,7 +54,7 @@ impl InflateBudget {
         Self { limits, remaining: limits.total }
     }
 
-    /// Inflates one entry into memory and verifies its checksum.
+    /// Decompresses one ZIP entry into memory, counting its bytes against the archive's limits, and verifies its checksum.
     ///
     /// # Errors
     /// [`LIMIT`] as soon as a limit is exceeded, or [`BROKEN`] if the entry cannot be read to its end.
@@ -66,7 +66,7 @@ impl InflateBudget {
         Ok(bytes)
     }
 
-    /// Starts to inflate one entry in chunks.
+    /// Returns a reader that decompresses one ZIP entry in chunks, counting its bytes against the archive's limits.
     ///
     /// # Errors
     /// [`LIMIT`] if the header declares too many bytes, [`BROKEN`] for an entry that is encrypted or not deflated.
@@ -113,7 +113,8 @@ pub struct Inflater<'a> {
 }
 
 impl Inflater<'_> {
-    /// Appends the next `count` bytes. Returns `false` if the entry ended before that, after verifying its size and checksum.
+    /// Decompresses the next `count` bytes of the ZIP entry and appends them to `bytes`. Returns `false` if the entry ended
+    /// before that, after verifying its size and checksum.
     ///
     /// # Errors
     /// [`LIMIT`] as soon as a limit is passed, [`BROKEN`] for an entry that cannot be read to its end.
@@ -183,8 +184,8 @@ fn entries(tail: &[u8], at: usize, tail_offset: u64) -> Option<u64> {
     is_in_place.then(|| number(record + 24, 8).max(number(record + 32, 8)))
 }
 
-/// Returns whether the count, size or offset of an end record is saturated. Only then are the Zip64 records read, which some
-/// programs write into every workbook.
+/// Returns whether the entry count, size or offset in a ZIP end-of-central-directory record has all bits set, meaning that the
+/// real value is in a Zip64 record. Only then are the Zip64 records read, which some programs write into every workbook.
 fn needs_zip64(end: &[u8]) -> bool {
     let full = |field: &[u8]| field.iter().all(|byte| *byte == 0xff);
     [10..12, 12..16, 16..20].into_iter().any(|field| end.get(field).is_some_and(full))

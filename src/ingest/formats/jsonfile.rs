@@ -45,7 +45,8 @@ pub fn items(mut document: Value, pointer: &str) -> Result<Vec<Value>, Fault> {
     }
 }
 
-/// Returns the zero-based index of the row in the array at `items` that an error points into.
+/// Returns the zero-based index of the row that a JSON error points into. `items` is the JSON pointer of the array of rows.
+/// Returns `None` for an error outside that array.
 pub fn row_of(fault: &Fault, items: &str) -> Option<usize> {
     fault.place.pointer.as_deref()?.strip_prefix(items)?.strip_prefix('/')?.split('/').next()?.parse().ok()
 }
@@ -213,7 +214,8 @@ pub fn field<'a>(row: &'a Value, name: &str) -> Option<&'a Value> {
     row.get(name).or_else(|| name.match_indices('.').find_map(|(at, _)| field(row.get(&name[..at])?, &name[at + 1..])))
 }
 
-/// Returns the text of an XML element, even if it has attributes.
+/// Returns the `#text` member of an XML element that was converted to a JSON object because it has attributes. Any other value
+/// is returned unchanged.
 pub fn text_of(value: &Value) -> &Value {
     value.get("#text").unwrap_or(value)
 }

@@ -56,7 +56,8 @@ pub const FORMATS: [&str; 7] = ["csv", "fixed", "dbf", "json", "ndjson", "xlsx",
 
 /// The seekable input of a decoder: a file, or bytes in memory.
 pub trait Input: Read + Seek + Send {
-    /// Opens the sidecar file with the same name and the given extension, such as the memo file of a DBF.
+    /// Opens the sidecar file with the same name and the given extension, such as the memo file of a DBF. Returns `None` if
+    /// there is no such file.
     ///
     /// # Errors
     /// It exists but cannot be opened.
@@ -137,8 +138,8 @@ pub trait RowReader: Send {
         0
     }
 
-    /// Returns whether there were no rows but [a row-like element](xml::Document::seems_renamed) under another name. Valid
-    /// once the stream has ended.
+    /// Returns whether an XML file had no rows but [a row-like element](xml::Document::seems_renamed) under another name, which
+    /// suggests that the sender renamed the row element. Valid once the stream has ended.
     fn seems_renamed(&self) -> bool {
         false
     }
@@ -192,7 +193,8 @@ pub fn open(name: &str, table: &toml::Table) -> Result<Box<dyn Format>, Vec<Faul
     })
 }
 
-/// Converts a read error. The caller adds the file name.
+/// Converts an I/O error from reading a source file into a coded error: resource exhaustion, or otherwise `UNREADABLE`. The
+/// caller adds the file name.
 pub fn read_failed_error(error: &std::io::Error) -> Fault {
     resource_exhaustion::as_exhaustion_error(error).unwrap_or_else(|| {
         Fault::new(UNREADABLE, format!("reading the file failed: {}", error.kind()))

@@ -46,7 +46,7 @@ impl<'a> Lines<'a> {
         self.number
     }
 
-    /// Recycles the buffer of a finished line, so that the next line needs no allocation.
+    /// Takes back the buffer of a line that the caller has finished with, so that the next line needs no allocation.
     pub fn reuse(&mut self, bytes: Vec<u8>) {
         self.spare = bytes;
     }

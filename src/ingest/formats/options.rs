@@ -45,7 +45,8 @@ pub fn invalid_option(option: &str, message: impl AsRef<str>) -> Fault {
     Fault::new(BAD_OPTION, format!("option `{option}`: {}", message.as_ref()))
 }
 
-/// Builds the error for an unknown name, suggesting the closest of the `known` ones.
+/// Builds the error "unknown `kind` `name`", where `kind` is a noun such as "option" or "column". It lists the `known` names
+/// and suggests the closest.
 pub fn unknown_name(code: Code, kind: &str, name: &str, known: &[&str]) -> Fault {
     let fault = Fault::new(code, format!("unknown {kind} `{name}`")).expected(format!("one of `{}`", known.join("`, `")));
     match nearest(name, known) {

@@ -15,7 +15,8 @@ use super::{ENCODING, csv, fixed, open, xml};
 use errors::{Code, Fault};
 use files::json::{SYNTAX, UTF8};
 
-/// Decodes a file. Returns its rows, or the error code of the file or of its first bad row.
+/// Decodes `bytes` in the named format, with `options` as TOML. Returns the rows, or the error code of the file or of its first
+/// bad row.
 fn read(format: &str, options: &str, bytes: &[u8]) -> Result<Vec<Value>, Code> {
     let code = |faults: Vec<Fault>| faults[0].code;
     let format = open(format, &options.parse().unwrap()).unwrap();
@@ -33,7 +34,8 @@ fn plain(row: Value) -> Value {
     fields.map(|(name, value)| (name, value.as_str().map_or(Value::Null, |text| text.trim().into()))).collect()
 }
 
-/// Decodes each variant and fails with the names of those that gave an unexpected result.
+/// Decodes each re-saved variant of the sample table and panics with the names of the variants that gave an unexpected result.
+/// Each form is a name, the file's bytes, and `Ok` for the original rows or the expected error code.
 fn check(format: &str, options: &str, forms: &[(&str, Vec<u8>, Result<(), Code>)]) {
     let days = if format == "dbf" { ["20170703", "20170704"] } else { ["2017-07-03", "2017-07-04"] };
     let clean = json!([

@@ -11,24 +11,26 @@ pub const RESOURCES_EXHAUSTED: Code = Code::new(2019);
 /// The error numbers `ENFILE` and `EMFILE`, which have no `io::ErrorKind`.
 const TOO_MANY_FILES: [i32; 2] = [23, 24];
 
-/// Returns whether an error means descriptor exhaustion. `EAGAIN` is excluded, because a file system may return it for one
-/// file, which would then block all later files.
+/// Returns whether an I/O error means that the process or system has run out of file descriptors. `EAGAIN` is excluded, because
+/// a file system may return it for one file, which would then block all later files.
 fn is_exhaustion(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|number| TOO_MANY_FILES.contains(&number))
 }
 
-/// Returns the resource exhaustion error if `error` is one.
+/// Returns the `RESOURCES_EXHAUSTED` error if `error` means that file descriptors have run out, and `None` for any other I/O
+/// error.
 pub fn as_exhaustion_error(error: &io::Error) -> Option<Fault> {
     is_exhaustion(error).then(exhaustion_error)
 }
 
-/// Builds the resource exhaustion error.
+/// Builds the error that says that the process has run out of open files or threads.
 pub fn exhaustion_error() -> Fault {
     Fault::new(RESOURCES_EXHAUSTED, "the process has run out of open files or threads")
         .hint("raise its limits (`civilhub doctor` shows the open file limit)")
 }
 
-/// Returns an I/O error if a decoder's errors include resource exhaustion.
+/// Fails with the I/O error `EMFILE` if any of a decoder's errors says that the process ran out of open files or threads, so
+/// that the file is retried instead of rejected.
 pub fn fail_if_exhausted(faults: &[Fault]) -> io::Result<()> {
     if faults.iter().any(|fault| fault.code == RESOURCES_EXHAUSTED) {
         Err(io::Error::from_raw_os_error(TOO_MANY_FILES[1]))
@@ -37,7 +39,8 @@ pub fn fail_if_exhausted(faults: &[Fault]) -> io::Result<()> {
     }
 }
 
-/// Like [`Result::ok`], but keeps resource exhaustion as an error, so that it is not mistaken for a missing or changed file.
+/// Like [`Result::ok`], but keeps running out of file descriptors as an error, so that it is not mistaken for a missing or
+/// changed file.
 pub fn ok_unless_exhausted<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if is_exhaustion(&error) => Err(error),

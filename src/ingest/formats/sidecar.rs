@@ -21,7 +21,8 @@ pub fn is_disk_failure(error: &io::Error) -> bool {
     error.raw_os_error().is_some() && !matches!(error.kind(), Interrupted | InvalidInput | NotFound | ResourceBusy)
 }
 
-/// Returns `None` if the file is missing, has changed or may not be read by the hub. A disk failure remains an error.
+/// Converts the result of a file operation to `Ok(None)` if it failed because the file is missing, has changed or may not be
+/// read by the hub. A disk failure remains an error.
 pub fn unless_gone<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
         Err(error) if is_disk_failure(&error) && error.kind() != io::ErrorKind::PermissionDenied => Err(error),
@@ -41,7 +42,8 @@ impl DiskErrorTracker {
         }
     }
 
-    /// Returns the recorded disk error, if any. In that case the decoder's result for the file must be discarded.
+    /// Fails with the first disk error seen while reading the file, if there was one. The decoder's result for that file must
+    /// then be discarded.
     pub fn check(&self) -> io::Result<()> {
         self.0.get().map_or(Ok(()), |number| Err(io::Error::from_raw_os_error(*number)))
     }
@@ -124,7 +126,7 @@ pub fn find_sidecar(folder: &Path, name: &str, extension: &str) -> io::Result<Op
     Ok(None)
 }
 
-/// Returns the most likely names of the sidecar file of `name`.
+/// Returns the likely names of the sidecar of the file `name`: the same stem with `extension` in lowercase and in uppercase.
 fn likely_sidecar_names(name: &str, extension: &str) -> Vec<String> {
     let original = split_digest_suffix(name).map_or(name, |(original, _)| original);
     let Some((stem, end)) = original.rsplit_once('.') else { return Vec::new() };
@@ -140,17 +142,20 @@ fn likely_sidecar_names(name: &str, extension: &str) -> Vec<String> {
 /// Length in characters of the digest suffix of an archived file's name.
 pub const DIGEST_SUFFIX_LEN: usize = 16;
 
-/// Splits an archived file's name into the original name and the digest suffix that was added to avoid a name collision.
+/// Splits an archived file's name into the original name and the hexadecimal digest suffix that was added to avoid a name
+/// collision. Returns `None` if it has no such suffix.
 pub fn split_digest_suffix(name: &str) -> Option<(&str, &str)> {
     name.rsplit_once('.').filter(|(_, end)| end.len() == DIGEST_SUFFIX_LEN && end.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
-/// Returns the key shared by a file and its sidecar (lowercase stem and digest), and the extension of this file.
+/// Splits a file name into the key that it shares with its sidecar (the lowercase stem and any archive digest suffix) and its
+/// extension. Returns `None` if the name has no extension.
 fn pair_key(name: &str) -> Option<((String, &str), &str)> {
     exact_pair_key(name).map(|((stem, digest), extension)| ((stem.to_lowercase(), digest), extension))
 }
 
-/// Like [`pair_key`], but keeps the case of the stem.
+/// Splits a file name into its stem and archive digest suffix, and its extension. Unlike [`pair_key`], keeps the case of the
+/// stem.
 fn exact_pair_key(name: &str) -> Option<((String, &str), &str)> {
     let (original, digest) = split_digest_suffix(name).unwrap_or((name, ""));
     let (stem, extension) = original.rsplit_once('.')?;
@@ -185,7 +190,8 @@ impl<'a> SidecarIndex<'a> {
         found
     }
 
-    /// Returns the sidecar of the file `name`, preferring an exact match of case.
+    /// Returns the name of the indexed sidecar file with the same stem as the file `name`, preferring an exact match of case.
+    /// Returns `None` if there is none.
     pub fn find(&self, name: &'a str) -> Option<&'a str> {
         let found = [exact_pair_key(name)?, pair_key(name)?].into_iter().find_map(|(pair, _)| self.0.get(&pair).copied());
         found.filter(|sidecar| *sidecar != name)

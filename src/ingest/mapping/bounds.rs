@@ -16,7 +16,8 @@ const PAIRS: [&[u8; 2]; 8] = [b"||", b"&&", b"??", b"==", b"!=", b"<=", b">=", b
 const SINGLES: &[u8] = b"+-*/%|!=<>?&";
 const KEYWORDS: [&[u8]; 4] = [b"if", b"else", b"return", b"abort"];
 
-/// Rejects a script that could overflow the stack.
+/// Rejects a mapping script that is too long or too deeply nested, before the recursive VRL compiler can overflow the stack on
+/// it.
 ///
 /// # Errors
 /// A message that names the exceeded limit.

@@ -20,7 +20,8 @@ pub fn to_vrl(json: &Json, values: &mut u64) -> Option<Value> {
     to_vrl_at(json, values, MAX_DEPTH)
 }
 
-/// Like [`to_vrl`], for the data of a row.
+/// Converts a row's data to a VRL value and adds the number of values visited to `values`. Returns `None` if it is nested too
+/// deeply.
 pub fn row_to_vrl(data: &RowData, values: &mut u64) -> Option<Value> {
     let Some(cells) = data.cells() else { return to_vrl(data, values) };
     let fields: ObjectMap = cells.iter().map(|(name, text)| (name.into(), text.map_or(Value::Null, Value::from))).collect();
@@ -128,7 +129,8 @@ fn text_of(bytes: Vec<u8>) -> Result<String, NotJson> {
     String::from_utf8(bytes).map_err(|_| NotJson::new("is not text"))
 }
 
-/// Formats a VRL timestamp as RFC 3339 in China Standard Time.
+/// Formats a time, given as Unix seconds plus milliseconds, as RFC 3339 in China Standard Time. Fails if the time is out of
+/// range.
 pub(super) fn timestamp(seconds: i64, millis: u32) -> Result<String, NotJson> {
     let nanos = i128::from(seconds) * 1_000_000_000 + i128::from(millis) * 1_000_000;
     let moment = time::OffsetDateTime::from_unix_timestamp_nanos(nanos).map_err(|_| NotJson::new("is a time out of range"))?;

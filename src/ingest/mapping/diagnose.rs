@@ -51,8 +51,8 @@ impl ScriptSource {
         vec![fault.expected(format!("`.\"{name}\"`")).hint("quote field names that contain Chinese, spaces or punctuation")]
     }
 
-    /// Finds the last line with full-width punctuation at or before the first syntax error. After a curly quote the compiler
-    /// may continue for several lines.
+    /// Returns an error that points at the last script line with mistyped full-width punctuation, at or before the first syntax
+    /// error in `faults`, or `None` if there is none. After a curly quote the compiler may continue for several lines.
     fn full_width_typo_error(&self, faults: &[Fault]) -> Option<Fault> {
         let last = faults.iter().find(|fault| fault.message.starts_with("syntax error"))?.place.row?;
         let (row, _) = (1..=last).zip(self.text.lines()).filter(|(_, line)| is_mistyped(line)).last()?;
@@ -90,7 +90,8 @@ impl ScriptSource {
         if hint.is_empty() { fault } else { fault.hint(hint) }
     }
 
-    /// Converts a run-time error of the script. The caller adds the location of the row.
+    /// Converts a VRL run-time error into a hub error that names the failing call and its script line, but no row values. The
+    /// caller adds the location of the row.
     pub(super) fn run_fault(&self, error: &ExpressionError) -> Fault {
         match error {
             ExpressionError::Abort { span, .. } => self.abort_fault(*span),
@@ -124,7 +125,8 @@ impl ScriptSource {
         self.with_snippet_hint(fault, label.span)
     }
 
-    /// Returns the row field from which a variable in the call was derived, judging by its last assignment before the call.
+    /// Returns the row field from which a variable in the arguments of `call` was derived, judging by the variable's last
+    /// assignment before byte offset `before` of the script. Returns `None` if none is found.
     fn field_of_variable(&self, call: &str, before: usize) -> Option<String> {
         let (_, arguments) = call.split_once('(')?;
         let lines: Vec<&str> = self.text.get(..before)?.lines().collect();
@@ -142,8 +144,8 @@ impl ScriptSource {
         None
     }
 
-    /// Builds the error for an `abort`. Its message is included only if it is a plain string literal, which cannot contain
-    /// row values.
+    /// Builds the error for a row that the script rejected with the `abort` at `span`. The abort message is included only if it
+    /// is a plain string literal, which cannot contain row values.
     fn abort_fault(&self, span: Span) -> Fault {
         // The span covers only the keyword. The message follows on the same line.
         let line = self.text.get(span.start()..).and_then(|rest| rest.lines().next()).unwrap_or_default();

@@ -105,7 +105,8 @@ impl OutputValidator {
         }
     }
 
-    /// Takes a string field. Returns an empty string if it is missing, too long or not a string.
+    /// Removes the field `name` from the mapping output and returns its text. Returns an empty string if it is missing, too
+    /// long or not a string, which the caller reports.
     fn required(&mut self, name: &str) -> String {
         match self.fields.remove(name) {
             Some(Json::String(text)) if text.len() <= MAX_TEXT => text,

@@ -15,7 +15,7 @@ use vrl::{
 use crate::{ROW_TOO_DEEP, convert};
 use errors::Fault;
 
-/// The input object for conditions, assembled from parts at different paths.
+/// The JSON input on which the VRL conditions of supervision rules are evaluated, assembled from parts at different paths.
 #[derive(Debug)]
 pub struct ConditionInput {
     value: Value,
@@ -41,7 +41,8 @@ impl ConditionInput {
         Ok(())
     }
 
-    /// Like [`Self::put`], but stores a list built from borrowed values.
+    /// Stores the JSON values in `parts` as one list at `path`, replacing any previous value. Unlike [`Self::put`], it needs no
+    /// JSON array to be built first.
     ///
     /// # Errors
     /// The same as [`Self::put`].
@@ -58,7 +59,7 @@ impl ConditionInput {
         self.parts.insert(path.iter().map(|name| (*name).to_owned()).collect(), values);
     }
 
-    /// Returns whether a part was stored at exactly this path.
+    /// Returns whether `put` or `put_all` stored a value at exactly this path.
     pub fn has(&self, path: &[&str]) -> bool {
         self.parts.keys().any(|known| known == path)
     }

@@ -33,8 +33,8 @@ impl ScriptText {
     }
 }
 
-/// Returns a copy of the row with invisible characters removed from the ID number, date or amount that was rejected. Returns
-/// `None` if that cell has none.
+/// Returns a copy of the row with invisible characters removed from the cell that the first of `faults` rejects as an ID
+/// number, date or amount. Returns `None` for other errors, or if that cell has no removable characters.
 pub(super) fn without_invisible_chars(row: &Row, faults: &[Fault]) -> Option<Row> {
     let fault = faults.first().filter(|fault| [RESIDENT_ID, DATE, MONEY].contains(&fault.code))?;
     let (pointer, text) = rejected_cell(fault, row).filter(|(_, text)| text.contains(REMOVABLE_CHARS))?;
@@ -55,7 +55,8 @@ fn rejected_cell<'a>(fault: &Fault, row: &'a Row) -> Option<(String, &'a str)> {
     Some((pointer, text))
 }
 
-/// Adds a hint that names the invisible character in a rejected cell, since the cell looks correct.
+/// If the cell of `row` that `fault` rejects contains an invisible character, adds a hint that names the character, since the
+/// cell looks correct. Otherwise returns `fault` unchanged.
 pub(super) fn add_invisible_char_hint(mut fault: Fault, row: &Row) -> Fault {
     // In mojibake, a soft hyphen is half of a character.
     if fault.code == MOJIBAKE {
@@ -68,8 +69,8 @@ pub(super) fn add_invisible_char_hint(mut fault: Fault, row: &Row) -> Fault {
     fault.hint(format!("the cell contains the invisible character U+{:04X}: have it retyped{more}", u32::from(found)))
 }
 
-/// Adds a quality warning for the key and each `_ref` or `_no` field that contains an invisible character. Such a value looks
-/// like that of another record but does not match it.
+/// Adds a quality warning to `remarks` for the record's key and each top-level `_ref` or `_no` field that contains an invisible
+/// character. Such a value looks like that of another record but does not match it.
 pub(super) fn remark(key: &str, record: &Json, remarks: &mut Vec<Quality>) {
     let joins = |name: &str| name.ends_with("_ref") || name.ends_with("_no");
     let fields = record.as_object().into_iter().flatten().filter(|(name, _)| joins(name));

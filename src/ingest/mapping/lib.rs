@@ -113,7 +113,8 @@ impl Mapper {
         &self.warnings
     }
 
-    /// Returns the members of `.<field>` that the script reads, or `None` if it may read the whole field.
+    /// Returns the names of the members of the row field `field` that the script reads, such as `b` for `.field.b`. Returns
+    /// `None` if it may read the whole field.
     pub fn members_read(&self, field: &str) -> Option<BTreeSet<String>> {
         let queries = self.program.info().target_queries.iter().filter(|path| path.prefix == vrl::path::PathPrefix::Event);
         let mut members = BTreeSet::new();
@@ -127,7 +128,8 @@ impl Mapper {
         Some(members)
     }
 
-    /// Returns the names in `%header` that the script reads, or `None` if it may read the whole header.
+    /// Returns the names in `%header` (the values of a file or request outside its rows) that the script reads, or `None` if it
+    /// may read the whole header.
     pub fn header_read(&self) -> Option<BTreeSet<String>> {
         let queries = self.program.info().target_queries.iter().filter(|path| path.prefix == vrl::path::PathPrefix::Metadata);
         let mut names = BTreeSet::new();
@@ -155,7 +157,8 @@ pub fn hide_panic_payloads() {
     }));
 }
 
-/// Logs the location of a panic. Falls back to the terminal, because most commands have no log and would exit silently.
+/// Logs the source location of a panic. If logging is off, writes it to `terminal` instead, because most commands have no log
+/// and would exit silently.
 fn report_panic(location: &str, terminal: &mut impl std::io::Write) {
     if tracing::enabled!(tracing::Level::ERROR) {
         tracing::error!(place = %location, "a panic was caught");

@@ -37,7 +37,8 @@ impl Mapped {
         Some(self.sequence) == default_sequence(&self.occurred_at)
     }
 
-    /// Serializes the output as in golden samples, omitting defaults and empty fields.
+    /// Serializes this mapped record as it appears in the expected output of golden samples (an adapter's test cases), omitting
+    /// defaults and empty fields.
     pub fn to_json(&self) -> Json {
         let mut output = json!({
             "dataset": self.dataset, "op": self.op, "key": self.key, "division": self.division, "occurred_at": self.occurred_at, "record": self.record,

@@ -30,7 +30,8 @@ pub struct InputUse {
     pub text: Option<String>,
 }
 
-/// Returns all uses of input paths in a script. The script must have compiled, which bounds its nesting.
+/// Returns the input paths that the VRL script `text` reads, with the string literals that it compares them with. The script
+/// must have compiled, which bounds its nesting.
 pub fn mentions(text: &str) -> BTreeSet<InputUse> {
     let Ok(program) = vrl::parser::parse(text) else { return BTreeSet::new() };
     let mut walker = Walker::default();
@@ -234,8 +235,8 @@ impl Walker {
         }
     }
 
-    /// Records comparisons of input paths with literals. Literals that the script itself supplies as a fallback, as in
-    /// `string(.a) ?? "none"`, are ignored.
+    /// Adds to `mentions` each string literal that an input path is compared with, when `left` and `right` are the sides of a
+    /// comparison. Literals that the script itself supplies as a fallback, as in `string(.a) ?? "none"`, are ignored.
     fn compare(&mut self, left: &AbstractValue, right: &AbstractValue) -> AbstractValue {
         for (value, other) in [(left, right), (right, left)] {
             if other.paths.is_empty() {

@@ -12,7 +12,8 @@ pub use super::mapped::Mapped;
 /// Maximum number of outputs per row.
 const MAX_OUTPUTS: usize = 1000;
 
-/// Converts and validates the outputs that a script left in `.`.
+/// Converts `value`, which a mapping script left in `.` for `row`, into validated records. It may be an array of outputs, one
+/// output or null. If any output is invalid, returns all errors instead.
 pub(super) fn read(value: Value, row: &Row, context: &MapContext, source: &ScriptSource) -> Result<Vec<Mapped>, Vec<Fault>> {
     let reject = |pointer: String, message: String, hint: &str| {
         vec![locate_at_row(
@@ -51,7 +52,8 @@ pub(super) fn read(value: Value, row: &Row, context: &MapContext, source: &Scrip
     if faults.is_empty() { Ok(mapped) } else { Err(faults) }
 }
 
-/// Validates one output given as JSON, as in golden samples.
+/// Validates one mapping output given as JSON, as in the expected output of golden samples. `index` is its position among the
+/// row's outputs.
 pub fn from_json(output: Json, index: usize, context: &MapContext) -> Result<Mapped, Vec<Fault>> {
     OutputValidator::new(output, index).read(context)
 }

@@ -11,7 +11,8 @@ use errors::Fault;
 
 const REF_MEMBER: &str = "$ref";
 
-/// Returns an error if one of the script's `queries` reaches a reference in the row, unless the script reads `$ref` itself.
+/// Returns an error if a path that the script reads (`queries`) leads to a `{"$ref": …}` object in the row instead of real
+/// data. Returns `None` otherwise, or if the script reads `$ref` itself.
 pub(super) fn unresolved_ref_error(row: &Json, queries: &[OwnedTargetPath]) -> Option<Fault> {
     let paths = || queries.iter().filter(|query| query.prefix == PathPrefix::Event).map(|query| query.path.segments.as_slice());
     let is_mark = |segment: &OwnedSegment| matches!(segment, OwnedSegment::Field(name) if name.as_str() == REF_MEMBER);
@@ -42,7 +43,8 @@ fn has_any(value: &Json) -> bool {
     }
 }
 
-/// Returns whether there is a reference along the path, at its end, or in a list at its end.
+/// Returns whether following `path` into `value` meets a `{"$ref": …}` object: along the path, at its end, or in a list at its
+/// end.
 fn reaches_reference(value: &Json, path: &[OwnedSegment]) -> bool {
     match (value, path) {
         _ if is_reference(value) => true,

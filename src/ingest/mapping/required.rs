@@ -22,10 +22,10 @@ const MAX_DEPTH: usize = 2;
 /// The path of a column of the row, such as `["IS_DEL"]`, or of a child table, such as `["MEMBERS", "NAME"]`.
 pub type Column = Vec<String>;
 
-/// The columns that a program reads when it maps the rows of `object`.
+/// Returns the columns that the VRL script `program` reads when it maps rows of the source object named `object`.
 ///
-/// Each item lists alternatives: `.A` gives one column, and `.A || .B` gives two. A column that the program tests with `exists` is
-/// optional and is left out, and so is a column that is only read in a branch for another `%object`.
+/// Each item lists alternatives: `.A` gives one column, and `.A || .B` gives two. A column that the script tests with `exists`
+/// is optional and is left out, and so is a column that is only read in a branch for another `%object`.
 pub fn columns(program: &str, object: &str) -> BTreeSet<BTreeSet<Column>> {
     let parsed = super::bounds::check(program).ok().and_then(|()| vrl::parser::parse(program).ok());
     let row = Value { paths: BTreeSet::from([Column::new()]), ..Value::default() };
@@ -145,7 +145,8 @@ impl Walker<'_> {
         block.into_iter().fold(Value::default(), |_, expr| self.expr(expr))
     }
 
-    /// Walks a block that may or may not run. Afterwards each variable has its old value or its new one.
+    /// Collects the columns read in a script block that may or may not run, and returns the block's value. Afterwards each
+    /// variable may have its old value or its new one.
     fn conditional_block(&mut self, block: Vec<Node<Expr>>) -> Value {
         let ends_program = block.last().is_some_and(|last| matches!(last.inner(), Expr::Return(_) | Expr::Abort(_)));
         let before = self.variables.clone();
@@ -208,7 +209,8 @@ impl Walker<'_> {
         }
     }
 
-    /// Walks `left || right`. Operands that are plain columns are added to `alternatives` instead of being required each.
+    /// Collects the columns read in the script expression `left || right`, and returns its value. Operands that are plain
+    /// columns are added to `alternatives` instead of each being required.
     fn either(&mut self, left: Node<Expr>, right: Node<Expr>, alternatives: &mut BTreeSet<Column>) -> Value {
         let left = self.operand(left, alternatives);
         if left.truth() == Some(true) {
@@ -293,7 +295,8 @@ impl Walker<'_> {
         }
     }
 
-    /// Walks a closure body with its last parameter bound to `item`. The parameter before it is the index.
+    /// Collects the columns read in a closure's body, and returns the body's value. The closure's last parameter is bound to
+    /// `item`, and the one before it, the index, is unknown.
     fn closure(&mut self, parameters: Vec<String>, mut item: Value, block: Vec<Node<Expr>>) -> Value {
         let mut shadowed = Vec::new();
         for name in parameters.into_iter().rev() {

@@ -96,7 +96,8 @@ impl MapRuntime {
         self.steps
     }
 
-    /// Sets `%read_at` and `%today`. Calling it once per batch is enough.
+    /// Sets the time that mapping scripts see as `%read_at`, and its date in China as `%today`. Calling it once per batch is
+    /// enough.
     pub fn set_clock(&mut self, read_at: OffsetDateTime) {
         self.metadata_cache = None;
         self.read_at = clock::rfc3339(read_at).into();
@@ -105,13 +106,14 @@ impl MapRuntime {
 }
 
 impl Mapper {
-    /// Maps one row. Returns all of its outputs, or all errors if any output is invalid.
+    /// Runs the mapping script on one source row and returns the canonical records that it produces. Returns the errors instead
+    /// if the script fails or any record is invalid.
     pub fn run(&self, runtime: &mut MapRuntime, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
         self.run_once(runtime, row).or_else(|faults| self.retry_without_invisible_chars(runtime, row, faults))
     }
 
-    /// Retries a rejected row after removing invisible characters from the cells that caused the rejection. The result is
-    /// used only if the keys do not change.
+    /// Maps a rejected row again after removing invisible characters from the cells that caused the rejection. Returns the
+    /// original `rejection` if there are none to remove, or if removing them changes the records' keys.
     fn retry_without_invisible_chars(
         &self,
         runtime: &mut MapRuntime,
@@ -155,8 +157,8 @@ impl Mapper {
         }
     }
 
-    /// Evaluates the script on an arbitrary input and returns the value of its last expression. Used for supervision
-    /// conditions.
+    /// Evaluates the script on `input` instead of a source row, and returns the value of its last expression. Used for the
+    /// conditions of supervision (fraud detection) rules.
     ///
     /// # Errors
     /// The script failed or exceeded its limits, or the value is nested too deeply.

@@ -11,8 +11,8 @@ const RULE: &str = "division-unlisted";
 /// Fields that hold a division code although their name does not contain `division`.
 const OTHER_FIELDS: [&str; 2] = ["assigned_to", "unit_code"];
 
-/// Adds a warning for each field of the record that holds an unlisted code. If the record has no such field and the division of
-/// the event is unlisted, the warning names `division`.
+/// Adds a warning to `quality` for each record field that holds a township or village code missing from the division tables. If
+/// there is no such field but the event's `division` is unlisted, the warning names `division`.
 pub(super) fn warn(division: &str, record: &Json, quality: &mut Vec<Quality>) {
     let mut fields = unlisted_fields(record);
     if fields.is_empty() && is_unlisted(division) {
@@ -27,7 +27,8 @@ pub(super) fn warn(division: &str, record: &Json, quality: &mut Vec<Quality>) {
     }
 }
 
-/// The dotted paths, without array indexes, of the division fields below `value` that hold an unlisted code.
+/// Returns the dotted paths, without array indexes, of the fields below `value` that hold an administrative division code
+/// missing from the division tables.
 fn unlisted_fields(value: &Json) -> Vec<String> {
     let is_division = |name: &str| name.contains("division") || OTHER_FIELDS.contains(&name);
     let mut paths = Vec::new();

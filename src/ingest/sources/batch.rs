@@ -75,8 +75,8 @@ pub struct FirstRead {
 }
 
 impl FirstRead {
-    /// Returns the time at which mapping scripts run for this file: its first read. With today's date, its rows would
-    /// overwrite all later changes and deletions.
+    /// Returns the time that mapping scripts see when this file is reread: the time of its first read, capped at now. With
+    /// today's date, its rows would overwrite all later changes and deletions.
     pub fn clock(self) -> OffsetDateTime {
         let now = clock::now();
         let first_read = OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.at) * 1_000_000);

@@ -65,7 +65,7 @@ impl Error {
     }
 }
 
-/// A pollable reader for one object of a legacy system.
+/// A pollable reader for one source object (table, file pattern or endpoint) of a legacy system.
 #[async_trait]
 pub trait Source: Send {
     /// Reads at most `max` rows after `position`. Reading again from the same position gives the same rows in the same order,
@@ -77,8 +77,8 @@ pub trait Source: Send {
         self.read(&Position::default(), max).await
     }
 
-    /// Switches to reading a complete list. Records that the source then neither returns nor reports as
-    /// [present](Batch::present) are deleted.
+    /// Tells the source that the following reads must list everything that it has, for detecting deletions. Records that it
+    /// then neither returns nor reports as [present](Batch::present) are deleted.
     fn begin_list(&mut self) {}
 
     /// Returns the position from which to reread all changes since a time or a value of the source's counter. Returns `None` if
@@ -90,50 +90,55 @@ pub trait Source: Send {
         None
     }
 
-    /// Returns a row's watermark in milliseconds or counter units, if the source is polled by watermark.
+    /// Returns a row's watermark (the change time or counter by which the source is polled), in milliseconds or counter units.
+    /// Returns `None` if the source is not polled that way.
     fn watermark_of(&self, row: &Row) -> Option<i64> {
         let _ = row;
         None
     }
 
-    /// Returns the watermark below which a poll at `poll_position` no longer reads.
+    /// Returns the watermark (change time or counter) below which a poll at `poll_position` no longer reads rows, or `None` if
+    /// the source has no such bound.
     fn reached(&self, poll_position: &Position) -> Option<i64> {
         let _ = poll_position;
         None
     }
 
-    /// Called after `position` is committed. Files may now be archived or quarantined.
+    /// Tells the source that its last batch and `position` are committed. A file source may now archive or quarantine the files
+    /// that it finished.
     async fn stored(&mut self, position: &Position) -> Result<(), Error> {
         let _ = position;
         Ok(())
     }
 
-    /// Called when the source will not be read for a while. It returns the memory that other sources may be waiting for.
+    /// Releases the source's buffers and reserved memory, which other sources may be waiting for. Called when the source will
+    /// not be read for a while.
     fn release_memory(&mut self) {}
 
-    /// Called after the reread that the last batch requested has been stored.
+    /// Tells the source that the reread that its last batch asked for (`Batch::reread_from`) has been queued in the database.
     fn reread_requested(&mut self) {}
 
-    /// For a [reread](open_for_reread) source: moves files unknown to the database back to the regular poll. It yields no rows
-    /// and is idempotent.
+    /// Moves archived files that the database does not know, as after a restore, back to where the regular poll finds them.
+    /// Only for a [reread](open_for_reread) source. It yields no rows and is idempotent.
     async fn requeue_unknown_files(&mut self) -> Result<(), Error> {
         Ok(())
     }
 
-    /// Returns whether later objects with the same datasets must wait for this one after `error`.
+    /// Returns whether, after this source failed with `error`, the adapter's later source objects that feed the same datasets
+    /// must be skipped in this poll, so that they do not overtake its records.
     fn blocks_later_objects(&self, error: &Error) -> bool {
         let _ = error;
         false
     }
 
-    /// Returns and clears the reason why data was skipped since the last call. An earlier retry would not help, so an
-    /// operator has to act.
+    /// Returns and clears the reason why the source skipped data since the last call, or `None` if it skipped nothing. Retrying
+    /// sooner would not help, so an operator has to act.
     fn take_skip_reason(&mut self) -> Option<Fault> {
         None
     }
 
-    /// Returns and clears the name of the object that this source has yielded to. That object is read first, and this source
-    /// then continues.
+    /// Returns and clears the name of another source object of the adapter that must be read before this source continues, or
+    /// `None` if this source is not waiting for one.
     fn take_yielded_to(&mut self) -> Option<String> {
         None
     }
@@ -177,8 +182,8 @@ pub struct SourceContext {
 /// The sources of one system, each with the name of its object.
 pub type Sources = Vec<(String, Box<dyn Source>)>;
 
-/// Creates the sources of one system, one per object in adapter order, without connecting. For `http_push` it only validates
-/// the options, see [`http_push::open`].
+/// Creates the sources of one system, one per source object (table, file pattern or endpoint) in adapter order, without
+/// connecting. For `http_push` it only validates the options and returns no sources, see [`http_push::open`].
 ///
 /// # Errors
 /// Returns an error for each unknown or invalid option of the source and its objects. The location names the object.
@@ -215,8 +220,8 @@ pub struct RereadScope {
     pub dry_run: bool,
 }
 
-/// Like [`open`], but creates sources for a reread. File sources read from the archive. All other sources are the regular
-/// ones, to be read from an empty position.
+/// Creates the sources of one system for a reread, one per source object. File sources read the archived files that `scope`
+/// selects. All other sources are those of [`open`], to be read from an empty position.
 ///
 /// # Errors
 /// The same as [`open`].
@@ -233,7 +238,8 @@ pub fn open_for_reread(
     file::open_for_reread(system, &secrets::resolve(source, &context.env)?, objects, context, scope)
 }
 
-/// Calls `make` for each object. Collects the errors of all objects, with the object as their location.
+/// Calls `make` for each source object (table, file pattern or endpoint) and returns each result with the object's name. If any
+/// call fails, returns the errors of all objects, each located at its object.
 fn build_per_object<T>(
     objects: &[ObjectOptions],
     make: impl Fn(&ObjectOptions) -> Result<T, Vec<Fault>>,

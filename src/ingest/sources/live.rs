@@ -43,7 +43,8 @@ pub fn is_source_url(text: &str) -> bool {
     text.contains("://") || ["sqlite:", "odbc:"].iter().any(|scheme| text.starts_with(scheme))
 }
 
-/// Fetches some rows of each table, or one response of the API.
+/// Fetches sample data for drafting an adapter: some rows of each requested table, or one response of the HTTP API. Returns it
+/// with a draft `[source]` table that has variables in place of secrets.
 ///
 /// # Errors
 /// The URL is invalid, the source is unavailable, or no table was chosen.
@@ -81,14 +82,16 @@ pub async fn sample_source(request: &SampleRequest<'_>, env: &BTreeMap<String, S
     Ok(SourceSample { source, variables, objects })
 }
 
-/// Returns the URL as typed, without its path and query.
+/// Returns the URL as the user `typed` it, without its path and query. If the typed text has no scheme, as when it is a
+/// variable, returns the origin of the expanded `url`.
 fn base_of(typed: &str, url: &Url) -> String {
     let host = typed.find("://").map_or(0, |at| at + 3);
     let end = typed[host..].find(['/', '?', '#']).map_or(typed.len(), |at| host + at);
     if host == 0 { url.origin().ascii_serialization() } else { typed[..end].to_owned() }
 }
 
-/// Replaces the secrets typed into a URL with variables. Returns the new URL and the variable names.
+/// Replaces the password and secret query parameters in a URL with `${…}` variables, whose names start with the adapter's
+/// `slug`. Returns the new URL and the variable names.
 fn without_secrets(address: &str, slug: &str) -> (String, Vec<String>) {
     let variable = |name: &str| format!("{slug}_{name}").to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     let redacted = without_password(address, &variable("password"));
@@ -122,7 +125,8 @@ fn path_and_query(typed: &str) -> (&str, &str) {
     (base.find('/').map_or("", |at| &base[at..]), query)
 }
 
-/// Returns the path of a URL with its variables unexpanded.
+/// Returns the path of the URL that the user `typed`, keeping its `${…}` variables unexpanded so that no secret is shown. `url`
+/// is the expanded URL.
 fn shown_path(typed: &str, url: &Url, env: &BTreeMap<String, String>) -> String {
     let (path, _) = path_and_query(typed);
     if !path.contains("${") {
@@ -133,8 +137,8 @@ fn shown_path(typed: &str, url: &Url, env: &BTreeMap<String, String>) -> String 
     format!("{}{path}", base.as_ref().map_or("", |base| base.path().trim_end_matches('/')))
 }
 
-/// Builds the draft's `path` from `base_path` and the typed query parameters that remain in `inferred`, with variables
-/// unexpanded.
+/// Builds the `path` option of a draft adapter from `base_path` and those query parameters of the URL `address` that remain in
+/// the `inferred` path, keeping `${…}` variables unexpanded.
 fn with_variables(inferred: &str, base_path: &str, address: &str) -> String {
     let (kept, (_, typed)) = (inferred.split_once('?').map_or("", |(_, query)| query), path_and_query(address));
     let name = |pair: &str| form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned());

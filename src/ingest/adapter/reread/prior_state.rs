@@ -14,7 +14,7 @@ use rejected::Rejected;
 use settings::keys::Keys;
 use versions::latest;
 
-/// Counted values below this are timestamps in milliseconds, not order keys.
+/// An order key stored with a counted record is at least this large. Smaller stored values are timestamps in milliseconds.
 const MIN_ORDER_KEY: i64 = 1_000_000_000_000_000;
 
 /// A record to look up: its occurrence at the original read, and the event that it maps to now.
@@ -40,10 +40,11 @@ pub struct PriorState {
     /// Occurrences that a lane has counted but no router has, each with its book date.
     early: FxHashMap<String, String>,
     versions: FxHashMap<String, LatestVersion>,
-    /// Objects with a version that is deferred until the end of this reread, and when that version's file was first read.
+    /// The ids of records with a version that is deferred until the end of this reread, each with the time when that version's
+    /// file was first read.
     deferred: FxHashMap<String, i64>,
     pub rejected: Rejected,
-    /// The event and occurrences of the latest version, for objects where a tie has to be resolved.
+    /// The event id and occurrences of the latest version, by record id, for records where two versions have the same sequence.
     latest_occurrences: FxHashMap<String, (EventId, Vec<String>)>,
     /// The order key of the latest version: when it was last published or, if that is unknown, received.
     order_keys: FxHashMap<String, i64>,
@@ -53,12 +54,13 @@ pub struct PriorState {
     pub awaiting_answer: FxHashSet<String>,
 }
 
-/// Returns the occurrence that a ledger entry records.
+/// Returns the occurrence (the id of one arrival of an event) in a ledger entry's body, or `None` if the body has none.
 pub fn occurrence_of(line: &line::LedgerRow) -> Option<String> {
     line.body_json()["occurrence"].as_str().map(str::to_owned)
 }
 
-/// Returns the event id of each object's latest version.
+/// Maps each record id in `objects` to the event id of that record's latest version. Records without a stored version are left
+/// out.
 async fn latest_event_ids(store: &Store, objects: Vec<&str>) -> Result<FxHashMap<String, String>, Error> {
     if objects.is_empty() {
         return Ok(FxHashMap::default());
@@ -68,7 +70,8 @@ async fn latest_event_ids(store: &Store, objects: Vec<&str>) -> Result<FxHashMap
 }
 
 impl PriorState {
-    /// `reread_id` identifies this reread. `rows` are the ids that dead letters of the batch's rows would have.
+    /// Loads from the database whether each record in `lookups` has arrived before, its latest version and its dead letters.
+    /// `rows` are the ids that dead letters of the batch's source rows would have.
     pub async fn look_up(
         store: &Store,
         keys: &Keys,
@@ -130,8 +133,8 @@ impl PriorState {
         Ok(prior)
     }
 
-    /// A replay removes a record's first occurrence from `arrival`. A record that was dead-lettered again, and perhaps discarded,
-    /// still counts as arrived.
+    /// Marks records as arrived if their dead letters were replayed and failed again, even if they were then discarded. This is
+    /// needed because a replay removes a record's first occurrence from the `arrival` table.
     async fn load_failed_replays(&mut self, store: &Store, lookups: &[RecordLookup<'_>]) -> Result<(), Error> {
         let not_arrived: Vec<&str> =
             lookups.iter().filter(|lookup| !self.has_arrived(lookup.first)).map(|lookup| lookup.event.id.as_str()).collect();
@@ -146,7 +149,8 @@ impl PriorState {
         Ok(())
     }
 
-    /// Returns the latest version if it has the record's sequence but different content.
+    /// Returns the record's stored latest version if that version has the same sequence as the reread event but different
+    /// content. Otherwise returns `None`.
     fn tie(&self, lookup: &RecordLookup<'_>) -> Option<&LatestVersion> {
         self.latest_version(lookup.object)
             .filter(|last| last.sequence == lookup.event.sequence && !last.is_repeated_by(lookup.event))
@@ -158,8 +162,8 @@ impl PriorState {
             && self.latest_version(lookup.object).is_some_and(|last| last.sequence > lookup.event.sequence)
     }
 
-    /// Treats deferred versions from files read after `read_at` as already published. Objects are reread one at a time, and rows
-    /// of an earlier file must not override those versions.
+    /// Treats this reread's deferred versions as already published if their files were first read after `read_at` (Unix
+    /// milliseconds). Source objects are reread one at a time, and rows of an earlier file must not override those versions.
     pub fn apply_later_deferred(&mut self, read_at: i64) {
         for (object, at) in self.deferred.iter().filter(|(_, at)| **at > read_at) {
             if let Some(version) = self.versions.get_mut(object) {
@@ -168,8 +172,8 @@ impl PriorState {
         }
     }
 
-    /// Loads when each object's latest version was received, from the routers' counts of its event. `objects` is keyed by event
-    /// id.
+    /// Loads when each record's latest version arrived, from the `received` ledger entries in `entries` and the order keys that
+    /// the routers stored. `objects` maps event ids to record ids.
     async fn load_arrival_times(
         &mut self,
         store: &Store,
@@ -198,13 +202,15 @@ impl PriorState {
         Ok(())
     }
 
-    /// Whether the object's latest version arrived after `order_key`. Breaks a tie with a dead-lettered row.
+    /// Whether the latest version of the record with id `object` arrived after `order_key` (nanoseconds since 1970) and not
+    /// from this reread. Decides between that version and a dead-lettered row with the same sequence.
     pub fn arrived_after(&self, object: &str, order_key: i64) -> bool {
         self.latest_version(object).is_some_and(|last| !last.from_reread)
             && self.order_keys.get(object).is_some_and(|last| *last > order_key)
     }
 
-    /// Whether the object's latest version arrived as one of the occurrences that a row would have given its event.
+    /// Whether a given source row produced the latest version of the record with id `object`. `occurrences_of` returns the
+    /// occurrences (arrival ids) that the row would have given an event. A version published by this reread gives `false`.
     pub fn arrived_as(&self, object: &str, occurrences_of: impl Fn(&EventId) -> Vec<Occurrence>) -> bool {
         let Some((event, arrivals)) =
             self.latest_occurrences.get(object).filter(|_| self.latest_version(object).is_some_and(|last| !last.from_reread))
@@ -214,7 +220,8 @@ impl PriorState {
         occurrences_of(event).iter().any(|one| arrivals.iter().any(|arrivals| arrivals == one.as_str()))
     }
 
-    /// Keeps the newer version. Versions that this reread published may not have reached the router yet.
+    /// Remembers `version` as the latest version of the record with id `object`, unless a newer version is already known. At
+    /// equal sequences, a version that this reread published wins, because it may not have reached the router yet.
     fn keep_newer(&mut self, object: String, version: LatestVersion) {
         let version = LatestVersion { content_key: latest::strip_redelivery_marker(&version.content_key).to_owned(), ..version };
         let newer = |previous: &LatestVersion| {
@@ -233,7 +240,8 @@ impl PriorState {
         Ok(())
     }
 
-    /// Records the action taken for a record, so that later records of the batch see it.
+    /// Remembers in memory that `event` was published or deferred for the record with id `object`, so that later rows of the
+    /// batch are compared with it. `at` is when the row's file was first read.
     pub fn apply_action(&mut self, object: &str, event: &Event, action: RereadAction, at: i64) {
         match action {
             RereadAction::Publish => {
@@ -252,7 +260,7 @@ impl PriorState {
         }
     }
 
-    /// Whether a version of the object is deferred until the end of this reread.
+    /// Whether a version of the record with id `object` is held back until the end of this reread.
     pub fn is_deferred(&self, object: &str) -> bool {
         self.deferred.contains_key(object)
     }
@@ -261,12 +269,13 @@ impl PriorState {
         self.arrived.contains(occurrence)
     }
 
-    /// Returns the book date of a record that a receiver has but no router has committed. After a restore, no router will.
+    /// Returns the book date (reconciliation day) of an occurrence that a receiver already has but no router has committed, or
+    /// `None` for any other occurrence. After a database restore, no router will commit it.
     pub fn half_routed(&self, occurrence: &str) -> Option<&String> {
         self.early.get(occurrence)
     }
 
-    /// Returns the latest version of an object.
+    /// Returns the latest known version of the record with id `object`, or `None` if the record has no version.
     pub fn latest_version(&self, object: &str) -> Option<&LatestVersion> {
         self.versions.get(object)
     }

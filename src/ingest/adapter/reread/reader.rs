@@ -36,7 +36,8 @@ mod reappeared;
 /// How many earlier reread jobs to consider when matching a version to its row.
 const MAX_PAST_JOBS: i64 = 64;
 
-/// Returns the occurrence under which a reread publishes a row's event.
+/// Derives the occurrence (the id of one arrival of an event) under which a reread publishes a source row's event. The same
+/// reread and row always give the same id.
 fn reread_occurrence(event: &EventId, reread_id: &str, row: &Row) -> Occurrence {
     Occurrence::derive(event, &format!("again/{reread_id}/{}", row.origin))
 }
@@ -171,7 +172,8 @@ impl Reader {
         }
     }
 
-    /// Returns the occurrences that a row would have given an event, at the original read and in each reread.
+    /// Returns the occurrences (arrival ids) that a source row would have given `event`, at the original read and in each
+    /// reread. `output` is the event's index among the records mapped from the row.
     fn occurrences(&self, event: &EventId, row: &Row, output: usize) -> Vec<Occurrence> {
         self.reread_ids
             .iter()
@@ -189,7 +191,8 @@ impl Reader {
         ties.into_iter().map(to_tied).collect()
     }
 
-    /// Returns the ids of the dead letters that a row may have: its own first, then those of its file.
+    /// Returns the dead letter ids that a source row may have: the row's own id first, then those of its whole file and of the
+    /// same row in earlier deliveries of that file.
     fn dead_letter_ids_of(&self, row: &Row) -> Vec<String> {
         let mut origins = vec![row.origin.clone()];
         if self.spec.kind == SourceKind::File {
@@ -199,7 +202,9 @@ impl Reader {
         origins.iter().map(|origin| dead_letter_id(&self.spec.slug, &row.object, origin)).collect()
     }
 
-    /// Sets the record's action. Returns the dead letter ids of the rejected records that it replaces.
+    /// Sets `item.action`, which says whether the reread publishes, defers or skips the record, and adds the record to
+    /// `missing` if the hub has no trace of it. `dead_letter` is the row's dead letter id. Returns the ids of the router's dead
+    /// letters that the record replaces.
     fn classify_item(
         &self,
         item: &mut Item,
@@ -273,7 +278,8 @@ impl Reader {
         replaced
     }
 
-    /// Treats rows that exist but were not read like rejected rows, so that their earlier records are not deleted.
+    /// Adds the keys of rows that the source still has but did not return in full (`batch.present`) to the batch's keys, so
+    /// that a full load does not delete their records. `object` names the source object.
     pub(super) fn record_present_keys(&self, object: &str, batch: &Batch, parts: &mut ClassifiedBatch) {
         let key = self.spec.object(object).map_or(&[][..], |object| &object.key);
         for data in &batch.present {
@@ -281,8 +287,8 @@ impl Reader {
         }
     }
 
-    /// Collects the batch's keys. A full load records all of them. Otherwise only published records that are or repeat the latest
-    /// version are recorded.
+    /// Collects in `parts.batch_keys` the row keys to store for detecting deleted rows. A full load stores every row's key.
+    /// Other loads store only the keys of rejected rows and of published records that are or repeat the latest version.
     fn record_keys(&self, batch: &Batch, parts: &mut ClassifiedBatch, outputs: &[Vec<mapping::Mapped>]) {
         let rejected: FxHashMap<usize, _> = parts.rejected.iter().map(|(row, faults)| (*row, faults)).collect();
         let full = batch.load.as_ref().is_some_and(|load| load.full.is_some());

@@ -22,7 +22,7 @@ pub const INVALID_REQUEST: Code = Code::new(3580);
 /// The scope and options of a reread.
 #[derive(Debug, Clone, Default)]
 pub struct RereadRequest {
-    /// The object to reread. `None` means all objects.
+    /// The source object (table or file pattern) to reread. `None` means all of the adapter's source objects.
     pub object: Option<String>,
     /// Where to start: a time, or a value of the source's counter.
     pub since: Option<String>,
@@ -34,7 +34,7 @@ pub struct RereadRequest {
     pub deletions: bool,
 }
 
-/// Returns the names of the objects that the request selects.
+/// Validates a reread request and returns the names of the adapter's source objects (tables or file patterns) that it selects.
 ///
 /// # Errors
 /// The request is not valid for this system.
@@ -86,8 +86,8 @@ pub(super) fn objects(spec: &AdapterSpec, request: &RereadRequest) -> Result<Vec
     }
 }
 
-/// Queues a reread for a running hub and records `who` in the ledger. Returns its id, or `None` if the same reread is already
-/// running.
+/// Queues a reread of a source system for a running hub, and writes the requester `who` to the ledger. Returns the reread's id,
+/// or `None` if the same reread is already running.
 ///
 /// # Errors
 /// The request is not valid for this system, or the database failed.
@@ -116,7 +116,8 @@ pub async fn after_restore(store: &Store, keys: &Keys, specs: &[Arc<AdapterSpec>
     Ok(())
 }
 
-/// Whether the system's reread for the latest restore is still running.
+/// Whether the reread of a source system that the latest database restore triggered is still unfinished. Returns `false` if the
+/// database was never restored.
 pub(super) async fn is_restoring(store: &Store, system: &str) -> Result<bool, Error> {
     let Some(at) = restored::last(store).await? else { return Ok(false) };
     let id = reread_id(system, &restore_cause(at, system));
@@ -131,8 +132,10 @@ fn reread_id(system: &str, cause: &str) -> String {
     Occurrence::derive(&system.into(), cause).as_str()[..12].to_owned()
 }
 
-/// Inserts the jobs. A reread for a `restore` is deduplicated by its id only, because a reread that was running when the backup
-/// was taken may already be past the lost rows.
+/// Inserts one reread job per source object and a ledger entry. Returns the reread's id, or `None` for a duplicate.
+///
+/// `restore` is the time of the database restore that caused the reread. Such a reread is deduplicated by its id only, because
+/// a reread that was running when the backup was taken may already be past the lost rows.
 async fn insert_jobs(
     store: &Store,
     keys: &Keys,

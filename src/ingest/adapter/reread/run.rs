@@ -39,7 +39,7 @@ struct RereadCursor {
     has_shifted: bool,
 }
 
-/// The running reread of one object.
+/// The running reread of one source object (table or file pattern).
 struct ActiveReread {
     job: RereadJob,
     cursor: RereadCursor,
@@ -101,7 +101,8 @@ impl Rereader {
         Self { context, active: None, has_begun: false, stall: Stall::default() }
     }
 
-    /// Call before each normal poll. After a restore, the first poll must find the files that arrived since the backup.
+    /// On the first call only, requeues the archived files that arrived since a restored database backup was taken, so that the
+    /// first poll finds them. Call before each normal poll.
     pub async fn before_poll(&mut self, spec: &AdapterSpec, shared: &AdapterContext) {
         if !std::mem::replace(&mut self.has_begun, true) {
             after_restore::requeue_archived_files(spec, shared, &self.context).await;
@@ -119,8 +120,8 @@ impl Rereader {
         spec.kind == SourceKind::File && std::fs::read_dir(quarantine).is_ok_and(|mut files| files.next().is_some())
     }
 
-    /// Processes one batch of the next job. The mapping script is loaded from the folder, so a fix applies without waiting for
-    /// normal polling to reload it.
+    /// Processes one batch of the source system's next pending reread job. The mapping script is loaded from the adapter folder
+    /// `dir`, so a fix applies without waiting for normal polling to reload it.
     ///
     /// # Errors
     /// Why the job is not making progress. The reason is also stored with the job.
@@ -184,13 +185,15 @@ async fn begin(dir: &Path, job: &RereadJob, shared: &AdapterContext, context: &S
     Ok(ActiveReread { job: job.clone(), cursor, sources: parts, work, pushed, poll_position })
 }
 
-/// A poll would request the same rows again next time, but a reread runs only once.
+/// Returns the error for a paged source whose pages shifted during a reread, so that rows may have been skipped. A poll would
+/// request those rows again next time, but a reread runs only once.
 fn pages_shifted_error() -> Fault {
     Fault::new(PAGES_SHIFTED, "the pages changed during the reread, so rows may have been skipped")
         .hint("run `civilhub adapter reread` again when the system is idle")
 }
 
-/// Returns the start position of a source. `poll_position` is the position of normal polling.
+/// Converts the reread's `since` value into a start position for `source`, or fails if the value is invalid there. An empty
+/// `since` or no source gives the beginning. `poll_position` is the position of normal polling.
 pub(super) fn start_position(source: Option<&dyn Source>, since: &str, poll_position: &Position) -> Result<Position, String> {
     let Some(source) = source.filter(|_| !since.is_empty()) else { return Ok(Position::default()) };
     source.since(since, poll_position).ok_or_else(|| format!("`{since}` is not a valid starting point for this source"))
@@ -233,7 +236,8 @@ impl ActiveReread {
         Ok(Step::More)
     }
 
-    /// Finishes the object. Deferred versions are resolved after the last object of the reread.
+    /// Completes the reread job of this source object. After the reread's last job, first publishes the deferred record
+    /// versions, returning `Step::More` while some remain.
     async fn end(&mut self, store: &Store) -> Result<Step, String> {
         let failed = |error: Error| error.to_string();
         let is_last = !rereads::has_open_siblings(store, &self.job).await.map_err(failed)?;

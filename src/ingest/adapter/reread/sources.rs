@@ -12,7 +12,7 @@ use crate::{
 use errors::Faults;
 use sources::{Batch, ObjectOptions, Position, Source, SourceContext, parse_time_millis};
 
-/// Returns the source options of an adapter's objects.
+/// Returns the name, key columns and source options of each of an adapter's source objects (tables or file patterns).
 pub fn options_of(spec: &AdapterSpec) -> Vec<ObjectOptions> {
     spec.objects.iter().map(ObjectOptions::from).collect()
 }
@@ -23,7 +23,8 @@ impl From<&ObjectSpec> for ObjectOptions {
     }
 }
 
-/// Opens the sources that a job reads, in order.
+/// Opens what a reread job reads, in order: the source object's dead-lettered rows, then the source itself. File sources and
+/// rereads that detect deletions skip the dead letters.
 pub(super) fn open_sources(
     spec: &Arc<AdapterSpec>,
     job: &RereadJob,
@@ -55,7 +56,8 @@ pub(super) fn open_sources(
     Ok(opened)
 }
 
-/// Opens the object's own source, if it has one.
+/// Opens the job's source object (table or file pattern) for rereading from `since`, in Unix milliseconds. Returns `None` if
+/// the object has no source that can be read again.
 fn sources(
     spec: &AdapterSpec,
     job: &RereadJob,

@@ -13,14 +13,16 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(120);
 pub struct Stall(Arc<Mutex<Option<(Instant, Instant)>>>);
 
 impl Stall {
-    /// Records the time of a failed step, or `None` for a successful one.
+    /// Notes the result of a reread step: the time at which it failed, or `None` for a success, which ends the current streak
+    /// of failures.
     pub fn record(&self, failed: Option<Instant>) {
         let mut span = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let first = span.map(|(first, _)| first);
         *span = failed.map(|last| (first.unwrap_or(last), last));
     }
 
-    /// Whether callers should stop waiting for the reread. It is still retried.
+    /// Whether the reread's steps have failed without a break for `STALL_TIMEOUT`, so that callers should stop waiting for it.
+    /// It is still retried.
     pub fn is_stalled(&self) -> bool {
         let span = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
         span.is_some_and(|(first, last)| last.duration_since(first) >= STALL_TIMEOUT)

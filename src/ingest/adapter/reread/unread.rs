@@ -18,13 +18,13 @@ pub(super) struct Unread {
 }
 
 impl Unread {
-    /// Returns a copy that includes the file that a batch skipped, if any.
+    /// Returns a copy of this list of skipped files with `file` added. `None` adds nothing.
     pub fn with(&self, file: Option<&str>) -> Self {
         let names = self.names.iter().map(String::as_str).chain(file).take(MAX_NAMES).map(str::to_owned).collect();
         Self { names, files: self.files + u64::from(file.is_some()) }
     }
 
-    /// Returns `None` if all files were read.
+    /// Returns the error that names the files that the reread skipped, or `None` if all files were read.
     pub fn fault(&self) -> Option<Fault> {
         (self.files > 0).then(|| {
             Fault::new(FILES_SKIPPED, format!("{} files could not be reread: `{}`", self.files, self.names.join("`, `")))

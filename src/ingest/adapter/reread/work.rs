@@ -48,7 +48,8 @@ impl BatchProcessor {
         Ok(Self { reader: Reader::new(spec, store, keys, &job.id, job.deliver), ingestor })
     }
 
-    /// Processes a batch and advances the job's position. Returns `false` if cancelled first.
+    /// Classifies a reread batch, publishes the records that must be sent, and commits `next` as the job's position. Returns
+    /// `false` if cancelled before publishing finished.
     pub async fn process(&mut self, job: &RereadJob, batch: &Batch, next: &Value) -> Result<bool, Error> {
         if job.position.is_null() && !job.deletions && !self.republish_deletions(job).await? {
             return Ok(false);
@@ -74,7 +75,8 @@ impl BatchProcessor {
         result.map(|()| true)
     }
 
-    /// Counts published records in a separate transaction, because a stopped reread will not process them again.
+    /// Adds published records to the daily reconciliation counts in a transaction of their own, because a stopped reread will
+    /// not process them again. Each `i64` is the record's order key.
     async fn count_separately(&self, sent: &[(&Event, i64)]) -> Result<(), Error> {
         let (mut tx, mut days) = (self.reader.store.begin().await?, DailyCounts::new());
         count(&mut tx, sent, &mut days).await?;
@@ -85,8 +87,8 @@ impl BatchProcessor {
     }
 
     /// Republishes the deletions of full loads that no router has counted. This runs before any row that they would undo, but
-    /// after a deletion scan, which shows which keys have returned. Reconciliation already includes them. Returns `false` if
-    /// cancelled first.
+    /// after a deletion scan, which shows which keys have returned. Reconciliation already includes these deletions. Returns
+    /// `false` if cancelled before all were published.
     async fn republish_deletions(&self, job: &RereadJob) -> Result<bool, Error> {
         tombstone_outbox::sweep(&self.reader.store, &job.system).await?;
         let mut after = String::new();
@@ -186,7 +188,8 @@ impl BatchProcessor {
     }
 }
 
-/// Counts records that were not counted before, each on its book date.
+/// Stores the occurrences of `records` and adds each new one to `days`, under its book date (reconciliation day). Each `i64` is
+/// the record's order key.
 async fn count(tx: &mut Tx, records: &[(&Event, i64)], days: &mut DailyCounts) -> Result<(), Error> {
     let mut inserted: FxHashSet<String> = insert_new_occurrences(tx, records).await?.into_iter().collect();
     for (event, _) in records {
@@ -197,7 +200,8 @@ async fn count(tx: &mut Tx, records: &[(&Event, i64)], days: &mut DailyCounts) -
     Ok(())
 }
 
-/// Closes the dead letters of records that the router rejected. Their replacements are counted instead.
+/// Closes the dead letters of router-rejected records that a reread replaced, and subtracts them from `days`, because their
+/// replacements are counted instead. Returns the ledger entries to append.
 async fn replace(tx: &mut Tx, dead_letter_ids: &[String], days: &mut DailyCounts) -> Result<Vec<Entry>, Error> {
     if dead_letter_ids.is_empty() {
         return Ok(Vec::new());

@@ -11,7 +11,8 @@ use crate::{
 };
 use sources::{Batch, Source};
 
-/// Stores the reread request or the row shortfall that a batch reports.
+/// Acts on a batch's flags: queues a reread of the source object if the batch requests one, and writes an audit entry if the
+/// source returned fewer rows than its reported total.
 pub(super) async fn persist_flags(
     shared: &AdapterContext,
     spec: &AdapterSpec,

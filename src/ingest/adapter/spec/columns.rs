@@ -13,8 +13,8 @@ const REQUIRED_COLUMNS: &str = "required_columns";
 const DBF_DELETED: &str = "_deleted";
 
 impl ObjectSpec {
-    /// Returns the object's options. If the source has a fixed set of columns, adds the columns that the mapping script
-    /// reads.
+    /// Returns the options to pass to this object's source. For a table or a tabular file format, adds the columns that the
+    /// mapping script reads, so that the source can check that they exist.
     pub fn source_options(&self) -> Table {
         let mut options = self.options.clone();
         if options.contains_key("table") {
@@ -25,7 +25,8 @@ impl ObjectSpec {
         options
     }
 
-    /// The columns that the program reads from a table and its child tables; none for other sources.
+    /// Returns the columns that the mapping script reads from a database table and its child tables. Empty for other kinds of
+    /// source.
     ///
     /// A table has one layout at a time. There `.A || .B` replaces a NULL, so both columns are required.
     pub(crate) fn required_of_table(&self) -> BTreeSet<Column> {
@@ -61,8 +62,8 @@ impl ObjectSpec {
     }
 }
 
-/// Marks a column as optional for an object if only other objects with the same script list it in `columns`. Such objects
-/// declare different layouts, like a full file and its deltas.
+/// Marks a column as optional for a source object if only other objects with the same mapping script list it in `columns`. Such
+/// objects declare different layouts, like a full file and its deltas.
 pub(super) fn compare_layouts(objects: &mut [ObjectSpec]) {
     let layouts: Vec<_> = objects.iter().filter_map(|object| Some((object.program.clone(), object.listed_columns()?))).collect();
     for object in objects {

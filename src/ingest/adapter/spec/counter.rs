@@ -44,7 +44,8 @@ struct NamePattern {
 }
 
 impl NamePattern {
-    /// Parses a pattern. Wildcards are rejected, because they could match a second sender whose numbers are unrelated.
+    /// Parses a file name pattern with `{day}` and, optionally, `{number}` after it. Returns `None` if it is malformed or has
+    /// wildcards, which could match a second sender whose numbers are unrelated.
     fn parse(text: &str) -> Option<Self> {
         let text = text.to_ascii_lowercase();
         let (prefix, rest) = text.split_once(DAY)?;
@@ -69,12 +70,14 @@ impl NamePattern {
 }
 
 impl FileCounter {
-    /// Passes the counter's first day to the object's source, which from that day on need not warn about files out of order.
+    /// Adds the first day of file numbering (`from`) to a source object's options. From that day on, its source need not warn
+    /// about files that arrive out of order.
     pub(super) fn configure_object(&self, object: &mut ObjectSpec) {
         object.options.insert(COUNTED_FROM.to_owned(), clock::day_of(self.from).replace('-', "").into());
     }
 
-    /// Returns the start of the file's day and the file's number, if the name matches any pattern.
+    /// Parses a file name into the start of its day, in Unix milliseconds, and its number within that day. Returns `None` if
+    /// the name matches no pattern.
     fn day_and_number(&self, file: &str) -> Option<(i64, i64)> {
         // An archive member takes the number of its archive.
         let file = file.split('/').next().unwrap_or_default().to_ascii_lowercase();
@@ -110,7 +113,8 @@ impl FileCounter {
     }
 }
 
-/// Parses and validates the optional `[counter]` table.
+/// Parses the optional `[counter]` table of `adapter.toml`, which declares how files are numbered within a day. Reports errors
+/// through `root`, and returns `None` if the table is absent or unusable.
 pub(super) fn read(root: &Section<'_>, kind: Option<SourceKind>) -> Option<FileCounter> {
     let table = root.section("counter", &["names", "from"])?;
     let (texts, day) = (table.required_texts("names"), table.text("from"));
@@ -134,7 +138,8 @@ pub(super) fn read(root: &Section<'_>, kind: Option<SourceKind>) -> Option<FileC
 }
 
 impl AdapterSpec {
-    /// Applies the `[counter]` timestamps to the outputs of a row.
+    /// Sets the time and sequence of a row's mapped records to the start of the day in the file name plus the file's number in
+    /// milliseconds. Changes nothing if the adapter has no `[counter]` table.
     ///
     /// # Errors
     /// The file name matches no pattern, or an output is not dated on the day in the name. Without a number the record would
@@ -147,8 +152,8 @@ impl AdapterSpec {
         counter.apply_timestamps(last.day_and_number, row, outputs)
     }
 
-    /// Like [`Self::apply_counter`], for a golden sample whose name is the object name followed by a numbered file name. Other
-    /// samples are left unchanged.
+    /// Dates a golden sample's mapped records by their file number, like [`Self::apply_counter`]. The sample's name must be the
+    /// source object's name, a dot and a numbered file name. Records of other samples are left unchanged.
     pub(crate) fn apply_counter_to_sample(&self, row: &Row, outputs: Vec<Mapped>) -> Result<Vec<Mapped>, Vec<Fault>> {
         let Some(counter) = &self.counter else { return Ok(outputs) };
         let Some(day_and_number) = row.file.split_once('.').and_then(|(_, name)| counter.day_and_number(name)) else {

@@ -23,18 +23,20 @@ const MAX_THREADS: usize = 4;
 /// The adapters that loaded, and the errors of those that did not.
 type LoadedAdapters = (Vec<AdapterSpec>, Vec<Fault>);
 
-/// Loads every folder below `dir` that has an `adapter.toml`, in the order of their names.
+/// Loads and compiles the adapter in every subfolder of `dir` that has an `adapter.toml`, in name order. Returns the adapters
+/// that loaded and the errors of the others.
 pub fn load_all(dir: &Path) -> LoadedAdapters {
     load_directory(dir, CompileMode::Eager)
 }
 
-/// Like [`load_all`], but does not compile the mapping scripts. For callers that only list adapters.
+/// Loads every adapter below `dir` like [`load_all`], but does not compile the mapping scripts. For callers that only list
+/// adapters.
 pub fn list_all(dir: &Path) -> LoadedAdapters {
     load_directory(dir, CompileMode::Lazy)
 }
 
-/// Loads only the named systems. If no names are given or one fails to load, loads all adapters so that an error can list the
-/// available ones.
+/// Loads only the adapters of the named source systems from `dir`. If no names are given or an adapter fails to load, loads all
+/// adapters so that an error can list the available systems.
 pub fn load_named(dir: &Path, systems: &[String], mode: CompileMode) -> LoadedAdapters {
     let folders: Vec<PathBuf> = systems.iter().collect::<BTreeSet<_>>().into_iter().map(|name| dir.join(name)).collect();
     let (specs, faults) = load_in_parallel(&folders, mode);

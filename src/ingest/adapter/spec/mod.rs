@@ -101,7 +101,7 @@ pub struct ObjectSpec {
     pub options: toml::Table,
     /// The mapping script.
     pub mapper: MappingScript,
-    /// Columns that only other objects with the same program list in `columns`.
+    /// Columns that only other source objects with the same mapping script list in `columns`.
     columns_of_others: BTreeSet<String>,
 }
 
@@ -145,17 +145,19 @@ pub fn folder_fingerprint(dir: &Path) -> u64 {
 }
 
 impl AdapterSpec {
-    /// Returns the object with this name.
+    /// Returns the adapter's source object (table, file pattern or endpoint) with this name, or `None` if there is none.
     pub fn object(&self, name: &str) -> Option<&ObjectSpec> {
         self.objects.iter().find(|object| object.name == name)
     }
 
-    /// Returns the mapping script of the named object.
+    /// Returns the mapping script of the named source object (table, file pattern or endpoint), or `None` if the adapter has no
+    /// such object.
     pub fn mapper(&self, object: &str) -> Option<&MappingScript> {
         self.object(object).map(|object| &object.mapper)
     }
 
-    /// Returns the field names that the adapter itself declares for an object, both whole and split into path segments.
+    /// Returns the field names that the adapter itself declares for a source object (table or file pattern), both whole and
+    /// split into path segments.
     ///
     /// These names are safe to show. Any other name in a row may be personal data from a file without a header.
     pub fn declared_field_names(&self, object: &str) -> Vec<String> {

@@ -76,7 +76,8 @@ fn compile(table: &Section<'_>, program: &Path, context: MapContext, mode: Compi
     compiled.map_err(|faults| faults.into_iter().for_each(|fault| table.report.push(fault))).ok()
 }
 
-/// Passes the ignored columns to the workbook decoder, so that it does not validate cells that are never read.
+/// Adds the columns of the adapter's `[ignore]` table to the options of an `xlsx` source object, so that the decoder does not
+/// validate cells that are never read.
 pub(super) fn pass_ignored_columns(object: &mut ObjectSpec, ignore: &[(String, String)]) {
     if object.options.get("format").and_then(toml::Value::as_str) == Some("xlsx") {
         let columns: Vec<&str> = ignore.iter().filter_map(|(key, _)| ignored_field(key, &object.name)).collect();
@@ -84,15 +85,16 @@ pub(super) fn pass_ignored_columns(object: &mut ObjectSpec, ignore: &[(String, S
     }
 }
 
-/// Marks the file name as significant if the script reads it. A script may take a date or county from the name, so the same
-/// content under another name is different data.
+/// If a source object's mapping script reads the file name, sets the option that makes the name part of a file's identity. A
+/// script may take a date or county from the name, so the same content under another name is different data.
 pub(super) fn flag_file_name_use(object: &mut ObjectSpec) {
     if object.options.contains_key("files") && object.mapper.reads_file_name() {
         object.options.insert(NAME_COUNTS.to_owned(), true.into());
     }
 }
 
-/// Returns the field named by a key of `[ignore]`, or `None` if the key has the `object:` prefix of another object.
+/// Returns the field named by a key of the adapter's `[ignore]` table, or `None` if the key's `<object>:` prefix names a source
+/// object other than `object`.
 pub fn ignored_field<'a>(key: &'a str, object: &str) -> Option<&'a str> {
     key.split_once(':').map_or(Some(key), |(prefix, rest)| (prefix.trim() == object).then_some(rest.trim()))
 }

@@ -75,23 +75,24 @@ impl MappingScript {
         self.0.text.split(".\"").skip(1).filter_map(|rest| rest.split_once('"')).map(|(name, _)| name)
     }
 
-    /// Returns the columns that the script reads from an object's rows. See [`required::columns`].
+    /// Returns the columns that the script reads from rows of the named source object. Each inner set holds alternatives, as in
+    /// `.A || .B`. See [`required::columns`].
     pub(super) fn required_columns(&self, object: &str) -> BTreeSet<BTreeSet<required::Column>> {
         required::columns(&self.0.text, object)
     }
 
-    /// Returns whether the output may depend on the file name.
+    /// Returns whether the script's text mentions `%file`, so that its output may depend on the file name.
     pub(super) fn reads_file_name(&self) -> bool {
         self.0.text.contains("%file")
     }
 
-    /// Returns whether the output may depend on the hub's clock.
+    /// Returns whether the script's text mentions `%today` or `%read_at`, so that its output may depend on the hub's clock.
     pub(crate) fn reads_clock(&self) -> bool {
         self.0.text.contains("%today") || self.0.text.contains("%read_at")
     }
 
-    /// Returns only the header values of a row that the script reads. The others may include the sender's credentials or
-    /// other people's data.
+    /// Returns those values of the header of a row's file or request that the script reads. The other header values may include
+    /// the sender's credentials or other people's data.
     pub(crate) fn used_header_values(&self, row: &Row) -> Map<String, Value> {
         let Some(header) = row.meta.get("header").and_then(Value::as_object) else { return Map::new() };
         let read = self.mapper().ok().and_then(Mapper::header_read);

@@ -15,7 +15,8 @@ use model::{
 
 use super::{AdapterSpec, ObjectSpec, SPEC_VALUE};
 
-/// Parses an object's `datasets` into the dataset names and the versions above 1.
+/// Parses a source object's `datasets` key, such as `["person/v2"]`, into the dataset names and a map of the schema versions
+/// above 1. Returns `None` if the key is missing or not a list of strings.
 pub(super) fn read(table: &Section<'_>) -> Option<(Vec<Dataset>, BTreeMap<Dataset, u32>)> {
     let (mut datasets, mut versions) = (Vec::new(), BTreeMap::new());
     for declared in table.required_texts("datasets")? {
@@ -35,13 +36,14 @@ pub(super) fn read(table: &Section<'_>) -> Option<(Vec<Dataset>, BTreeMap<Datase
 }
 
 impl ObjectSpec {
-    /// Returns the schema version in which this object writes a dataset.
+    /// Returns the major schema version in which this source object writes `dataset`. The default is 1.
     pub fn version(&self, dataset: &Dataset) -> u32 {
         self.versions.get(dataset).copied().unwrap_or(1)
     }
 }
 
-/// Adds the known dataset that is most like `dataset`, or all known datasets if none is close.
+/// Adds a hint to an unknown-schema error: how to list versions if `dataset` exists, otherwise the most similar known dataset,
+/// or all known datasets if none is close.
 fn with_nearest(fault: Fault, dataset: &Dataset, registry: &SchemaRegistry) -> Fault {
     if registry.latest(dataset).is_some() {
         return fault.hint("`civilhub schema list` shows the known versions");
@@ -51,8 +53,8 @@ fn with_nearest(fault: Fault, dataset: &Dataset, registry: &SchemaRegistry) -> F
 }
 
 impl AdapterSpec {
-    /// Returns an error for each dataset that an object writes in version 1 and that has no schema. The router would reject
-    /// all its records.
+    /// Returns an error for each dataset that one of the adapter's source objects writes in version 1 and that has no schema.
+    /// The router would reject all records of that dataset.
     pub fn missing_schemas(&self, registry: &SchemaRegistry) -> Vec<Fault> {
         let file = self.dir.join("adapter.toml").display().to_string();
         let mut faults = Vec::new();
@@ -66,7 +68,8 @@ impl AdapterSpec {
         faults
     }
 
-    /// Returns an error for each declared version above 1 that has no schema or is not a pure widening of version 1.
+    /// Returns an error for each schema version above 1 that the adapter declares and that does not exist or has breaking
+    /// changes from version 1.
     pub fn version_faults(&self, registry: &SchemaRegistry) -> Vec<Fault> {
         let mut faults = Vec::new();
         for object in &self.objects {

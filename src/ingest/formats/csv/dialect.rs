@@ -93,7 +93,8 @@ impl Dialect {
         (self.backslash && raw == NULL) || raw == self.null.as_deref().unwrap_or(NULL)
     }
 
-    /// Returns the byte range of the last value, which begins at `start`. Padding is excluded in report mode.
+    /// Returns the byte range of the value that runs from `start` to the end of `all`. Surrounding whitespace is excluded if
+    /// the file is the padded output of a database client.
     fn unpadded(&self, all: &str, start: usize) -> Range<usize> {
         if !self.report {
             return start..all.len();
@@ -137,7 +138,8 @@ pub fn unescaped(c: char) -> Option<char> {
     }
 }
 
-/// Joins a line with all the lines that follow its escaped line breaks. They would otherwise be read as separate rows.
+/// Appends to `first` the lines that continue it after backslash-escaped line breaks, which would otherwise be read as separate
+/// rows. A result over `limit` bytes is marked as too long. Returns `None` if `first` is `None`.
 pub(super) fn join_escaped_lines(
     first: Option<Line>,
     lines: &mut Lines<'_>,

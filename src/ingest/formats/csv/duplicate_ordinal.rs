@@ -27,8 +27,8 @@ impl DuplicateCounter {
         Self { columns, counts: BTreeMap::new(), ordinals: BTreeMap::new() }
     }
 
-    /// Returns the metadata for the next row. `twin` is the number of earlier distinct rows with the same values, and is
-    /// omitted if 0.
+    /// Counts a row and returns its metadata. The `twin` member is the number of earlier distinct rows with the same values in
+    /// the configured columns, and is omitted if 0.
     pub fn metadata(&mut self, data: &RowData) -> RowMetadata {
         let ordinal = if self.columns.is_empty() { 0 } else { self.ordinal_of(data) };
         if ordinal == 0 { empty_metadata() } else { json!({ "twin": ordinal }).into() }

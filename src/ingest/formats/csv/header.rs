@@ -22,7 +22,8 @@ pub(super) fn normalize_name(name: &str) -> String {
 }
 
 impl Csv {
-    /// Reads up to and including the header, which is the first record with all `columns`. Returns the file's column names.
+    /// Reads up to and including the header, which is the first CSV record that has all of the configured `columns`, and
+    /// returns the file's column names. For a file without a header, reads nothing and returns `columns`.
     pub(super) fn read_header(&self, records: &mut Records) -> Result<Vec<String>, Vec<Fault>> {
         if !self.header {
             records.width = self.columns.len();
@@ -64,7 +65,8 @@ impl Csv {
         Err(nearest.map_or_else(empty, |(_, faults)| faults))
     }
 
-    /// Replaces names with the adapter's spelling if they differ only in case or character width.
+    /// Replaces header names with their spelling in the adapter's `columns` option if they differ only in case or character
+    /// width.
     fn apply_declared_spelling(&self, mut names: Vec<String>) -> Vec<String> {
         for column in &self.columns {
             if !names.contains(column)

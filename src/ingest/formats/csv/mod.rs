@@ -164,7 +164,7 @@ impl Csv {
         }
     }
 
-    /// Opens a record reader at the start of the file. A byte order mark overrides the declared charset.
+    /// Opens a reader of raw CSV records at the start of the file. A byte order mark overrides the declared charset.
     fn records<'a>(&self, input: impl Input + 'a) -> Result<Records<'a>, Vec<Fault>> {
         let (input, marked) = bom::open(input, self.is_utf16).map_err(|error| vec![read_failed_error(&error)])?;
         let mut records = Records::new(input, self.limit, self.delimiter, marked.unwrap_or(self.charset), self.trailer);

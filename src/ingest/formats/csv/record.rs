@@ -66,7 +66,7 @@ impl<'a> Records<'a> {
         self.lines.number()
     }
 
-    /// Recycles the buffer of a finished record, so that the next record needs no allocation.
+    /// Recycles the buffer of a CSV record that the caller has finished with, so that the next record needs no allocation.
     pub fn reuse(&mut self, record: Record) {
         self.lines.reuse(record.bytes);
     }
@@ -233,8 +233,8 @@ fn single_line_record(line: Line) -> Record {
     Record { number, offset, bytes, too_long, open_quote: false, open_line: ending == 0 }
 }
 
-/// Splits a record into fields. `count` is only a capacity hint. `="2201…"` and `'2201…`, which make Excel keep long numbers
-/// as text, are unwrapped. An unquoted [`NULL`] is null.
+/// Splits a CSV record into fields. `count` is only a capacity hint. `="2201…"` and `'2201…`, which make Excel keep long
+/// numbers as text, are unwrapped. An unquoted [`NULL`] is null.
 pub fn fields(mut text: String, delimiter: u8, count: usize) -> PackedStrings {
     let (mut ranges, mut at, end) = (Vec::with_capacity(count), 0, text.len());
     loop {
@@ -249,7 +249,8 @@ pub fn fields(mut text: String, delimiter: u8, count: usize) -> PackedStrings {
     }
 }
 
-/// Returns the byte range of the first field in `part`, and the offset of the next field if there is one.
+/// Returns the byte range of the value of the first CSV field in `text[part]`, and the offset of the next field if there is
+/// one. A value that needs unescaping is appended to `text`, and the range points there.
 fn field(text: &mut String, part: Range<usize>, delimiter: u8) -> (Range<usize>, Option<usize>) {
     let bytes = &text.as_bytes()[..part.end];
     let find = |from: usize, wanted: u8| memchr::memchr(wanted, &bytes[from..]).map(|at| from + at);

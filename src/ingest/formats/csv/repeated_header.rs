@@ -90,7 +90,7 @@ impl RepeatedHeaderDetector {
     }
 }
 
-/// Splits a name into the fragments that every spelling shares: its ASCII words and each ideograph.
+/// Splits a column name into the fragments that all its case and width variants share: its ASCII words and each ideograph.
 fn pieces(name: &str) -> impl Iterator<Item = &str> {
     let words = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     words.chain(name.matches(|c: char| !c.is_ascii() && c.is_alphabetic()))
@@ -106,7 +106,8 @@ fn contains_fragment(bytes: &[u8], fragment: &[u8]) -> bool {
     memchr::memchr2_iter(first.to_ascii_lowercase(), first.to_ascii_uppercase(), bytes).any(is_at)
 }
 
-/// Builds the error that rejects a file with a [`RecordKind::ConflictingHeader`] at this row.
+/// Builds the error that rejects a CSV file because a second header at `row` has other columns, or another column order, than
+/// the first.
 pub fn conflicting_header_error(row: u64) -> Fault {
     let fault =
         Fault::new(COLUMNS, "a second header has different columns or a different column order than the first").at_row(row);

@@ -17,7 +17,7 @@ const COUNTS: [(&str, &str); 9] = [
     ("已选择", "行。"),
 ];
 
-/// Returns whether a line is a separator, a prompt or a row count instead of data.
+/// Returns whether a line printed by a database client is a separator, a prompt or a row count instead of data.
 pub fn is_decoration(line: &str, delimiter: u8) -> bool {
     is_rule(line, delimiter) || is_remark(line)
 }
@@ -27,7 +27,7 @@ pub fn is_rule(line: &str, delimiter: u8) -> bool {
     line.contains('-') && line.bytes().all(|byte| matches!(byte, b'-' | b'+' | b' ') || byte == delimiter)
 }
 
-/// Returns whether a line is a prompt or a row count.
+/// Returns whether a line printed by a database client is an `SQL>` prompt or a row count, such as `(3 rows affected)`.
 pub fn is_remark(line: &str) -> bool {
     is_prompt(line) || count(line).is_some()
 }
@@ -36,7 +36,8 @@ fn is_prompt(line: &str) -> bool {
     line.trim_start().starts_with("SQL>")
 }
 
-/// Returns whether the text ends with a row count line, ignoring prompts and blank lines.
+/// Returns whether a database client's output ends with a row count line, such as `(3 rows affected)`, ignoring prompts and
+/// blank lines.
 pub fn is_counted(text: &str) -> bool {
     text.lines().rfind(|line| !line.trim().is_empty() && !is_prompt(line)).and_then(count).is_some()
 }
@@ -69,7 +70,8 @@ impl RowCountCheck {
         self.rows += 1;
     }
 
-    /// Processes a non-data line. If it is a row count, compares it with the rows read.
+    /// If a non-data line declares a row count, checks that at least as many rows were read since the previous count, and
+    /// starts counting again. Other lines are ignored.
     pub(super) fn observe_decoration(&mut self, record: &Record, charset: Charset) {
         let Some(declared) = charset.decode(&record.bytes).ok().and_then(|line| count(&line)) else { return };
         if self.rows < declared {

@@ -61,17 +61,20 @@ impl RowProfile {
         Ok(profile)
     }
 
-    /// Records the character classes of the first field of a complete row.
+    /// Remembers which character classes appear in the first field of a complete row, so that row starts can later be told from
+    /// fragments.
     pub fn observe_row(&mut self, fields: &PackedStrings) {
         self.first_field_classes |= first_field_classes(fields);
     }
 
-    /// Returns whether the first field resembles that of a complete row. Always true if no complete row has been seen.
+    /// Returns whether `fields` looks like the start of a row: its first field has the same character classes as that of some
+    /// complete row. Always true if no complete row has been seen.
     pub fn begins_a_row(&self, fields: &PackedStrings) -> bool {
         self.first_field_classes == 0 || self.first_field_classes & first_field_classes(fields) != 0
     }
 
-    /// Returns whether rows usually include their empty trailing fields.
+    /// Returns whether the file's rows usually have at least `width` fields, the header's count, and so include their empty
+    /// trailing fields.
     pub fn is_full(&self, width: usize) -> bool {
         self.usual_width >= width
     }
@@ -92,7 +95,8 @@ impl RowProfile {
             && rest.iter().all(|(at, class)| seen_classes(at.checked_add_signed(step)) & class != 0)
     }
 
-    /// Returns whether the surplus trailing fields are empty and were not caused by a thousands separator in an amount.
+    /// Returns whether the fields beyond `width`, the header's count, are all empty and were not pushed there by a thousands
+    /// separator in an amount.
     pub fn has_empty_end(&self, fields: &PackedStrings, width: usize) -> bool {
         let empty = |text: Option<&str>| text.is_some_and(|text| text.trim().is_empty());
         fields.iter().skip(width).all(empty)

@@ -20,7 +20,7 @@ pub struct Splitter<'a> {
 }
 
 impl<'a> Splitter<'a> {
-    /// Creates a splitter. The `width` of `records` must already be set.
+    /// Creates a splitter for the CSV records after the header. `records.width`, the expected field count, must already be set.
     pub fn new(records: Records<'a>, profile: RowProfile) -> Self {
         Self { records, peeked: None, profile }
     }
@@ -33,7 +33,8 @@ impl<'a> Splitter<'a> {
         }
     }
 
-    /// Splits the most recently returned record into fields.
+    /// Splits a CSV record into as many fields as the header has. `record` must be the one that `next` returned last, because
+    /// the following record may be read ahead.
     ///
     /// # Errors
     /// The record is too long, has an unclosed quote, is in another charset, or its fields may have shifted.
@@ -61,8 +62,8 @@ impl<'a> Splitter<'a> {
         Ok(fields)
     }
 
-    /// Returns whether a row with the wrong field count differs only in empty trailing fields, which spreadsheets omit or
-    /// add.
+    /// Returns whether a row with the wrong field count differs only in empty trailing fields, which spreadsheets omit or add.
+    /// `open_line` means that the file ends in this row without a line terminator.
     fn is_intact(&mut self, fields: &PackedStrings, open_line: bool) -> Result<bool, Fault> {
         let width = self.records.width;
         if self.profile.has_shifted_fields(fields, width) {

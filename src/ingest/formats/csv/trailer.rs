@@ -9,7 +9,8 @@ use crate::{Input, read_failed_error};
 use errors::Fault;
 
 impl Csv {
-    /// Compares the control line `EOF,count,md5` with the file: `count` data records, MD5 of every byte before the line.
+    /// Checks a CSV file's trailer `EOF,count,md5` against `count`, the number of data records read, and the MD5 of every byte
+    /// before that line. Fails on a mismatch, or if `line` is `None`.
     pub(super) fn check_trailer(&self, line: Option<&Record>, count: u64, input: &mut dyn Input) -> Result<(), Vec<Fault>> {
         let form = "`EOF,<number of data rows>,<MD5 of all bytes before this line>`";
         let Some(line) = line else {

@@ -75,8 +75,8 @@ impl Header {
     }
 }
 
-/// Assigns each field its flag bits. Visual FoxPro keeps one bit per variable-length field and one per nullable field, in
-/// field order.
+/// Sets, for each DBF field, the record bits that mark its value as shorter than the field or as null. Visual FoxPro keeps one
+/// bit per variable-length field and one per nullable field, in field order.
 fn assign_flag_bits(fields: &mut [Field], descriptors: &[u8]) {
     let Some(flags) = fields.iter().find(|field| field.kind == FLAGS).map(|field| field.offset * 8) else { return };
     let mut bits = flags..;
@@ -123,8 +123,8 @@ impl Field {
         self.kind == b'M'
     }
 
-    /// Returns the number of the block at which this field's memo begins, if it has one. It is stored as ten digits, or as
-    /// four bytes in Visual FoxPro.
+    /// Returns the block of the memo file at which this field's text begins, or `None` if the field is null, empty or not a
+    /// memo. The block number is stored as ten digits, or as four bytes in Visual FoxPro.
     ///
     /// # Errors
     /// [`memo::BROKEN`] if the pointer is not a number.
@@ -211,7 +211,8 @@ fn currency(units: i64) -> String {
     format!("{sign}{}.{:04}", units.unsigned_abs() / 10_000, units.unsigned_abs() % 10_000)
 }
 
-/// Formats FoxPro's T (datetime) type, a Julian day and the milliseconds since midnight.
+/// Formats FoxPro's T (datetime) type, a Julian day and the milliseconds since midnight, as `yyyy-mm-dd hh:mm:ss`. Returns
+/// `None` for a blank or out-of-range date.
 fn format_datetime(bytes: [u8; 8]) -> Option<String> {
     let day = i32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
     let millis = i32::from_le_bytes([bytes[4], bytes[5], bytes[6], bytes[7]]);

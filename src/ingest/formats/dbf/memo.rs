@@ -28,7 +28,8 @@ pub struct MemoFile {
 }
 
 impl MemoFile {
-    /// Reads the header and checks that the file is as long as it declares. `limit` is the maximum memo length in bytes.
+    /// Opens a FoxPro memo file: reads its header and checks that the file is as long as declared. `limit` is the maximum
+    /// length of one memo text in bytes.
     ///
     /// # Errors
     /// [`BROKEN`] if the file is truncated.

@@ -105,7 +105,8 @@ impl Dbf {
         }
     }
 
-    /// Opens the memo sidecar file, if memos are enabled, the table has memo fields and the file exists.
+    /// Opens the `.FPT` file that holds the DBF table's memo (long text) fields. Returns `None` if memos are disabled, the
+    /// table has no memo fields or the file does not exist.
     fn memos(&self, header: &Header, input: &dyn Input) -> Result<Option<MemoFile>, Fault> {
         if !self.with_memos || !header.fields.iter().any(Field::is_memo) {
             return Ok(None);

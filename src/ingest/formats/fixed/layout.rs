@@ -86,14 +86,15 @@ impl RecordLayout {
         self.fields.iter().filter(|field| matches!(field.raw_bytes(line), [first, .., b' '] if *first != b' ')).map(Field::end)
     }
 
-    /// Iterates over the end offsets of the longer fields that have no blank in their last byte or in the `more` bytes after
-    /// it.
+    /// Iterates over the end offsets of the fields that are longer than `LONGEST_CODE` and have no blank in their last byte or
+    /// in the `more` bytes after it.
     pub fn full_field_ends<'a>(&'a self, line: &'a [u8], more: usize) -> impl Iterator<Item = usize> + 'a {
         let is_filled = move |end: &usize| line.get(end - 1..end + more).is_some_and(|bytes| !bytes.contains(&b' '));
         self.fields.iter().filter(|field| field.length > LONGEST_CODE).map(Field::end).filter(is_filled)
     }
 
-    /// Returns the trimmed value of an ASCII field, such as a number.
+    /// Returns the trimmed text of the field `name` in a record's bytes, for ASCII values such as numbers. Returns `None` if
+    /// there is no such field or it is not valid UTF-8.
     pub fn ascii<'a>(&self, name: &str, record: &'a [u8]) -> Option<&'a str> {
         let field = self.fields.iter().find(|field| field.name == name)?;
         std::str::from_utf8(field.raw_bytes(record)).ok().map(str::trim)
@@ -168,7 +169,7 @@ impl Layout {
     }
 
     /// Returns a line's record bytes if its length is right or differs only in trailing blanks, which editors strip and
-    /// transfers add. Fields used in control totals must not be missing.
+    /// transfers add. Returns `None` otherwise, or if a line of another length lacks a field used in control totals.
     pub fn record_bytes<'a>(&self, record: &RecordLayout, line: &'a [u8]) -> Option<&'a [u8]> {
         if line.len() == self.length {
             return Some(line);
@@ -226,7 +227,8 @@ impl Layout {
     }
 }
 
-/// Parses one record type. Also returns its `sum_of` field.
+/// Parses one `[[object.record]]` table into the layout of a record type. Also returns its `sum_of` option, the name of the
+/// detail field that control totals sum up.
 fn read_record(table: &toml::Table) -> Result<(RecordLayout, Option<String>), Vec<Fault>> {
     let given: RecordOptions = options::read(table)?;
     let (mut fields, mut faults) = (Vec::new(), Vec::new());

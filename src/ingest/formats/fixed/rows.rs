@@ -100,8 +100,8 @@ impl Rows {
         }
     }
 
-    /// Reads the next line. If it is unusually short and forms a whole record with the following line, marks both as one
-    /// record split by a line break.
+    /// Reads the next non-blank line, or `None` at the end of the file. If the line is unusually short and forms a whole record
+    /// with the following line, marks both lines for rejection as one record split by a line break.
     fn line(&mut self) -> std::io::Result<Option<Line>> {
         let line = if self.peeked.is_some() { self.peeked.take() } else { next_nonblank_line(&mut self.lines)? };
         if let Some(line) = &line

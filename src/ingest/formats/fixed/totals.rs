@@ -28,8 +28,8 @@ struct DeclaredTotal {
 }
 
 impl DeclaredTotal {
-    /// Returns the declared value to check for a record role. A writer that knows the total only at the end leaves zeros or
-    /// blanks in the header, so the trailer is used then.
+    /// Returns the total declared by the header or the trailer, whichever `role` names, or else by the other. A writer that
+    /// knows the total only at the end leaves zeros or blanks in the header, so the trailer is used then.
     fn for_role(&self, role: Role) -> Option<&str> {
         let (header, trailer) = (self.header.as_deref(), self.trailer.as_deref());
         let is_nonzero = header.and_then(|text| text.parse::<Decimal>().ok()).is_some_and(|figure| !figure.is_zero());

@@ -10,7 +10,8 @@ use errors::Fault;
 /// The serial number of the day after Excel's last date, 9999-12-31.
 const END_OF_TIME: f64 = 2_958_466.0;
 
-/// Returns the value of a cell as a string, or `None` if it is empty.
+/// Returns the value of a cell as a string, or `None` if it is empty. `kind` says whether the adapter declares the column as
+/// text or dates. `is_1904` means that the workbook counts dates from 1904.
 ///
 /// # Errors
 /// [`DIGITS`] for a long number or a month like `2017.10` stored as a number. [`CELL_ERROR`] for a formula that failed or was

@@ -20,8 +20,8 @@ use errors::Fault;
 /// Maximum row length in bytes.
 const ROW_BYTES: usize = 1 << 20;
 
-/// Parses the text as one table, or returns none if it has only one column. Without a `plan` the header is unknown and field
-/// counts are not checked.
+/// Parses tab- or comma-separated text as one table. Returns an empty list if it has only one column. Without the workbook
+/// options `plan`, the header is unknown and field counts are not checked.
 ///
 /// # Errors
 /// The text exceeds the workbook limits, or its header names a column twice.
@@ -66,7 +66,8 @@ struct Sheet<'a> {
 }
 
 impl Sheet<'_> {
-    /// Adds a record as a row. A row with an error keeps its cells, because it may be a total or a remark.
+    /// Appends a CSV record to the table as a row, with its error `fault` if it has one. Such a row keeps its cells, because it
+    /// may be a total or a remark. Fails if a workbook limit is exceeded.
     fn push(&mut self, record: &Record, fault: Option<Fault>) -> Result<(), Fault> {
         let fields = record::fields(String::from_utf8_lossy(&record.bytes).into_owned(), self.delimiter, 16);
         let left = self.cells_left.checked_sub(fields.len() as u64);

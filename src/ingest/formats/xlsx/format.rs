@@ -23,7 +23,8 @@ impl SpecialFormat {
     }
 }
 
-/// Returns a cell's value after applying its special format, if it has one.
+/// Returns a cell's value as its Excel number format intends: a code padded with leading zeros, or a plain number that
+/// `calamine` took for a date. Other values are unchanged.
 pub fn apply_format<'a>(value: DataRef<'a>, format: Option<&Arc<SpecialFormat>>) -> DataRef<'a> {
     match (format.map(Arc::as_ref), value) {
         (Some(SpecialFormat::Code(zeros)), value) => zeros.format_value(&value).map_or(value, DataRef::String),
@@ -32,14 +33,16 @@ pub fn apply_format<'a>(value: DataRef<'a>, format: Option<&Arc<SpecialFormat>>)
     }
 }
 
-/// Returns whether a format has date letters that are only era codes or are next to the digits of an amount.
+/// Returns whether `calamine` would wrongly take an Excel number format for a date format, because its date letters are only
+/// era codes or are next to the digits of an amount.
 fn is_mistaken_for_a_date(format: &str) -> bool {
     let symbols = ["e+", "e-", "general"].iter().fold(format_symbols(format), |symbols, token| symbols.replace(token, ""));
     let is_amount = (symbols.contains('#') || symbols.contains("0.0")) && !symbols.contains("yy");
     if symbols.contains(['y', 'm', 'd', 'h', 's']) { is_amount } else { symbols.contains(['b', 'e', 'g']) }
 }
 
-/// Returns the first section of a format in lowercase, without quoted literals and bracketed parts.
+/// Returns the first section of an Excel number format in lowercase, without quoted literals, escaped characters and bracketed
+/// parts.
 fn format_symbols(format: &str) -> String {
     let (mut symbols, mut rest) = (String::new(), format.chars());
     while let Some(c) = rest.next() {

@@ -41,7 +41,8 @@ impl FormulaTrust {
         }
     }
 
-    /// Returns whether the cached `number` of the next formula in `column` is a real result.
+    /// Returns whether `number`, the cached result of a formula in `column`, was really computed and is not a placeholder 0.
+    /// Call it in sheet order, because a non-zero result makes later zeros trusted.
     pub fn is_real_result(&mut self, column: u32, number: f64) -> bool {
         match self {
             Self::Computed => {}

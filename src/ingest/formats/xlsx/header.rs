@@ -25,7 +25,8 @@ pub struct HeaderSearch {
 }
 
 impl HeaderSearch {
-    /// Examines a row, and returns the columns if it is the header.
+    /// Returns the header's column indexes and names if the sheet row with the zero-based index `number` is the header, alone
+    /// or combined with the rows above. Otherwise remembers the row and returns `None`.
     ///
     /// # Errors
     /// The header names a column twice.
@@ -74,7 +75,8 @@ impl HeaderSearch {
     }
 }
 
-/// Returns the columns of a data row if it is a repeated header with all of the adapter's columns.
+/// Returns the column indexes and names if a row below the header is itself a header with all of the adapter's columns. Returns
+/// `None` for a data row.
 pub fn repeated_header(plan: &WorkbookOptions, cells: &[Cell<DataRef<'_>>]) -> Option<HeaderColumns> {
     // This runs for every row, so rule most out by a single character.
     let first = plan.columns.first()?.chars().next()?;
@@ -83,7 +85,7 @@ pub fn repeated_header(plan: &WorkbookOptions, cells: &[Cell<DataRef<'_>>]) -> O
     may_be.then(|| candidate_names(plan, cells)).filter(|names| has_all(plan, names))
 }
 
-/// Returns `names` if they are unique.
+/// Returns the header `names` unchanged if no name appears twice. `number` is the header's zero-based row index, for the error.
 ///
 /// # Errors
 /// The header names a column twice.
@@ -115,7 +117,8 @@ fn fill_from_above(above: &Line, current: &Line) -> HeaderColumns {
     both
 }
 
-/// Like [`fill_from_above`], but prefixes a duplicate name with its group's caption: `户主/姓名`, `配偶/姓名`.
+/// Merges two header lines like [`fill_from_above`], but prefixes a duplicate name with its group's caption from the line
+/// above: `户主/姓名`, `配偶/姓名`.
 fn qualify_duplicates(above: &Line, current: &Line) -> HeaderColumns {
     let is_taken = |index: u32| current.iter().any(|(at, _)| *at == index);
     let all: Vec<&str> =

@@ -18,7 +18,8 @@ pub struct Styles {
 }
 
 impl Styles {
-    /// Reads a `style` element: either a CSS style sheet or one SpreadsheetML style.
+    /// Parses a `style` element, which is either a CSS style sheet or one SpreadsheetML style, and remembers the styles in it
+    /// that strike out text.
     pub fn define(&mut self, start_tag: &str, content: &str) {
         if let Some(id) = attribute(start_tag, "ss:id") {
             let font = find_ignore_case(content, "font ")
@@ -37,8 +38,8 @@ impl Styles {
         }
     }
 
-    /// Records the class or id that a selector ends with, as in `.xl65` or `tr.cancelled > td`. Its other conditions are
-    /// ignored, which can reject a row that is not struck out but never accepts one that is.
+    /// Remembers the class or id that a CSS selector ends with, as in `.xl65` or `tr.cancelled > td`, as striking out text. The
+    /// selector's other conditions are ignored, which can reject a row that is not struck out but never accepts one that is.
     fn add_selector(&mut self, selector: &str) {
         let mut steps = selector.rsplit(|c: char| c.is_whitespace() || c == '>').filter(|step| !step.is_empty());
         let is_content = |step: &str| ["*", "tr", "td", "th", "span", "font"].iter().any(|name| step.eq_ignore_ascii_case(name));

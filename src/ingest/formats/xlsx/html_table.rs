@@ -36,7 +36,8 @@ pub struct Table {
 }
 
 impl Table {
-    /// Returns whether this table is the header of `next`. Scrolling lists put their header in a separate table.
+    /// Returns whether this HTML table is only the header of `next`: it has a single row, as wide as the first row of `next`.
+    /// Scrolling lists put their header in a separate table.
     fn is_header_of(&self, next: &Self) -> bool {
         let widths = [self, next].map(|table| table.rows.first().map(|(_, cells)| cells.len()));
         self.name.is_none() && self.rows.len() == 1 && widths[0] == widths[1] && widths[0] > Some(1)
@@ -50,7 +51,8 @@ impl Table {
     }
 }
 
-/// Parses all tables that have rows or a name, in the order in which they end.
+/// Parses the tables of an HTML or SpreadsheetML document, in the order in which they end, omitting those without rows or a
+/// sheet name. Fails if the document is truncated or exceeds `limits`.
 pub fn tables(text: &str, limits: &Limits) -> Result<Vec<Table>, Fault> {
     let mut page = TableParser {
         limits,
@@ -134,7 +136,8 @@ struct TableParser<'a> {
 }
 
 impl TableParser<'_> {
-    /// Processes the markup after a `<` and returns the remaining text.
+    /// Applies the tag, comment or CDATA section at the start of `after`, the text that follows a `<`, to the tables being
+    /// built. Returns the text after it.
     fn markup<'t>(&mut self, after: &'t str) -> Result<&'t str, Fault> {
         if let Some(comment) = after.strip_prefix("!--") {
             return Ok(comment.split_once("-->").map_or("", |(_, rest)| rest));
@@ -213,7 +216,8 @@ impl TableParser<'_> {
         cell.push_str(text);
     }
 
-    /// Marks the current cell's formula as computed, even if its value is empty.
+    /// Removes the "not computed" placeholder from the current cell, because a `Data` element shows that its formula has a
+    /// result, even an empty one.
     fn mark_computed(&mut self) {
         if let Some(OpenTable { cell: Some((cell, ..)), .. }) = self.open.last_mut()
             && cell.starts_with(UNCOMPUTED)
@@ -222,7 +226,8 @@ impl TableParser<'_> {
         }
     }
 
-    /// Handles the start or end of a sheet. A sheet without a table still takes up its number.
+    /// Handles a `Worksheet` tag by closing the open table. `next` is the name of the sheet that starts, or `None` for an end
+    /// tag. A sheet without a table is kept as an empty table, so that sheet numbers stay right.
     fn on_sheet_tag(&mut self, next: Option<String>) -> Result<(), Fault> {
         self.end_table()?;
         let empty = std::mem::replace(&mut self.sheet, next);
@@ -262,7 +267,8 @@ impl TableParser<'_> {
         Ok(())
     }
 
-    /// Handles the start or end tag of a row.
+    /// Handles the start or end tag of a row: closes the open cell, moves to the next row if needed, and notes whether the row
+    /// is struck out or hidden.
     fn on_row_tag(&mut self, tag: &str) -> Result<(), Fault> {
         self.end_cell()?;
         self.ends_rows |= tag.starts_with('/');
@@ -277,7 +283,8 @@ impl TableParser<'_> {
         Ok(())
     }
 
-    /// Handles the start or end tag of a cell.
+    /// Handles the start or end tag of a cell: closes the previous cell and, for a start tag, opens a new cell with its
+    /// position, spans and strikethrough state.
     fn cell(&mut self, tag: &str) -> Result<(), Fault> {
         self.end_cell()?;
         if tag.starts_with('/') {

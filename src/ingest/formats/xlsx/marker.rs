@@ -68,7 +68,8 @@ impl<'a> MarkCollector<'a> {
         Self { shared, file_name, limit, section, is_row_struck: false, is_row_hidden: false, item: None, marks, cuts }
     }
 
-    /// Handles a start tag that ends at `offset`.
+    /// Handles an XML start tag that ends at byte `offset` of the part: begins a cell or shared string, or notes strikethrough
+    /// fonts, styles and hidden rows.
     pub fn start(&mut self, element: &BytesStart<'_>, offset: u64) {
         let local = element.local_name();
         let name: &str = local.as_ref();
@@ -114,7 +115,8 @@ impl<'a> MarkCollector<'a> {
         index(element, "s").filter(|style| *style > 0).map(|style| self.shared.styles.get(style) == Some(&true))
     }
 
-    /// Handles an end tag that starts at `offset`. `position` is that of the last cell.
+    /// Handles an XML end tag that starts at byte `offset` of the part, and stores the mark (struck out or too long) of the
+    /// cell or shared string that it closes. `position` is the row and column of the latest cell.
     pub fn end(&mut self, name: &str, offset: u64, position: Position) {
         match (name, &mut self.item) {
             ("si", Some(_)) => {
@@ -138,7 +140,8 @@ impl<'a> MarkCollector<'a> {
         }
     }
 
-    /// Returns the mark of the item, and cuts its content if it is too long.
+    /// Ends the current cell or shared string at byte `offset` and returns its mark (struck out or too long), if any. Content
+    /// over the size limit is added to the ranges to cut from the workbook.
     fn close_item(&mut self, offset: u64) -> Option<Mark> {
         let item = self.item.take().filter(|item| item.length > 0)?;
         if item.length <= self.limit {
@@ -162,7 +165,8 @@ impl<'a> MarkCollector<'a> {
         }
     }
 
-    /// Handles a range of the part that was too long to parse.
+    /// Handles a byte range of the XML part that was too long to parse: marks the enclosing cell or shared string as too long
+    /// or, outside one, adds the range to those to cut.
     pub fn skipped(&mut self, range: Range<u64>) {
         match &mut self.item {
             Some(item) => item.length = usize::MAX,
@@ -170,7 +174,8 @@ impl<'a> MarkCollector<'a> {
         }
     }
 
-    /// Returns the ranges to cut. An oversized item without an end tag is cut to the end of the part.
+    /// Returns the byte ranges to remove from the XML part before `calamine` reads it. An oversized cell or shared string
+    /// without an end tag is cut to the end of the part.
     pub fn finish(mut self) -> Vec<Range<u64>> {
         self.close_item(u64::MAX);
         self.cuts

@@ -22,7 +22,8 @@ pub enum Mark {
 }
 
 impl Mark {
-    /// Returns the error for a marked cell that has a value. A cell that is too long is reported for its whole row instead.
+    /// Returns the error for a cell whose text is undecodable or struck out. Returns `None` for a cell that is too long, which
+    /// is reported for its whole row instead.
     pub fn fault(self) -> Option<Fault> {
         match self {
             Self::Undecodable => Some(
@@ -67,7 +68,8 @@ impl Marks {
         self.cells.get(&position).copied()
     }
 
-    /// Returns the highest-priority mark among all cells.
+    /// Returns the highest-priority mark on any cell (too long, then struck out, then undecodable), or `None` if no cell is
+    /// marked.
     pub fn strongest(&self) -> Option<Mark> {
         self.cells.values().copied().max()
     }
@@ -80,7 +82,7 @@ impl Marks {
         self.hidden_rows.contains(&row)
     }
 
-    /// Adds the marks of a table that starts `rows` rows further down.
+    /// Adds the marked cells and hidden rows of `other`, moved down by `rows` rows, when two tables are joined.
     pub fn append(&mut self, other: Self, rows: u32) {
         self.cells.extend(other.cells.into_iter().map(|((row, column), mark)| ((row.saturating_add(rows), column), mark)));
         self.hidden_rows.extend(other.hidden_rows.into_iter().map(|row| row.saturating_add(rows)));

@@ -97,7 +97,8 @@ impl Xlsx {
         Ok(Self { plan: WorkbookOptions::new(table)?, last: Mutex::new(None) })
     }
 
-    /// Returns the digest of a workbook and a reader for its rows, from the cache if possible.
+    /// Returns the SHA-256 digest of a workbook and a reader for its rows. Reuses the cached rows if the most recently verified
+    /// workbook has the same digest.
     fn open(&self, input: &mut dyn Input) -> Result<([u8; 32], thread::Rows), Vec<Fault>> {
         let last = self.swap_cache(None);
         let bytes = inflate::read_to_memory(input, self.plan.limits.file).map_err(|fault| vec![fault])?;
@@ -116,8 +117,8 @@ impl Xlsx {
     }
 }
 
-/// Adds a hint that lists all related limits. A long list exceeds several, which its sender would otherwise discover one by
-/// one.
+/// Gives each workbook size-limit error in `faults` a hint that lists all related limit options. A large sheet exceeds several
+/// limits, which its sender would otherwise discover one by one.
 fn with_limits_hint(faults: Vec<Fault>) -> Vec<Fault> {
     let hint = "ask for it in parts or as CSV, or raise the limits in adapter.toml: `file_limit`, `inflated_limit`, `cell_limit` \
          and `last_row` for a long list, and `ratio_limit` for a highly repetitive one";

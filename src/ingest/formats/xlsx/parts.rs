@@ -20,7 +20,8 @@ pub struct SheetParts {
 }
 
 impl SheetParts {
-    /// Records a `sheet` or `Relationship` element.
+    /// Remembers the relationship id of a `sheet` element, or the target part of a worksheet's `Relationship` element.
+    /// `in_workbook_part` says that the element is in the workbook's main XML part.
     pub fn record_element(&mut self, element: &BytesStart<'_>, in_workbook_part: bool) {
         let (mut id, mut target, mut is_worksheet) = (String::new(), String::new(), false);
         for attribute in element.attributes().with_checks(false).flatten() {
@@ -39,12 +40,13 @@ impl SheetParts {
         }
     }
 
-    /// Iterates over the [`file_name`] of each sheet's part. A chart sheet has none.
+    /// Iterates over the sheets in workbook order, giving the [`file_name`] of the ZIP entry that holds each sheet's cells, or
+    /// `None` for a chart sheet.
     pub fn file_names(&self) -> impl Iterator<Item = Option<&String>> {
         self.listed.iter().map(|id| self.targets.get(id)?.first())
     }
 
-    /// Checks that every sheet has its own part.
+    /// Checks that no two sheets of the workbook point to the same part (ZIP entry).
     ///
     /// # Errors
     /// Two sheets share a part.
@@ -55,12 +57,13 @@ impl SheetParts {
     }
 }
 
-/// Returns the last segment of a part's path, in lowercase.
+/// Returns the last segment of the path of a workbook part (ZIP entry), in lowercase.
 pub fn file_name(path: &str) -> String {
     path.rsplit(['/', '\\']).next().unwrap_or_default().to_ascii_lowercase()
 }
 
-/// Builds the error for two sheets that share a name or a part.
+/// Builds the error for a workbook in which two sheets share something. `shared` completes the message, as in "a name" or
+/// "their cells".
 pub fn ambiguous_sheets_error(shared: &str) -> Fault {
     Fault::new(BROKEN, format!("two sheets of the workbook share {shared}")).hint("open it in Excel and save it again")
 }

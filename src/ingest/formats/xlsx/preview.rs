@@ -41,8 +41,8 @@ pub fn first_rows(bytes: &[u8], rows: u32) -> Result<Sheets, Fault> {
     catch_unwind(|| sheets(&bytes, rows)).ok().flatten().ok_or_else(xls::damaged_workbook_error)
 }
 
-/// Returns the 1-based numbers of the worksheets that have a table and that no object reads. `objects` holds the options of
-/// each object.
+/// Returns the 1-based numbers of the worksheets that contain a table but that none of the adapter's source objects reads.
+/// `objects` holds the options of each source object. Files that are not real workbooks give an empty list.
 ///
 /// # Errors
 /// The same as [`first_rows`].
@@ -65,7 +65,8 @@ pub fn unread_sheets(bytes: &[u8], objects: &[toml::Table]) -> Result<Vec<usize>
     Ok((0..).zip(&tables).filter(|(index, rows)| !read.contains(index) && is_table(rows)).map(|(index, _)| index + 1).collect())
 }
 
-/// Returns the number of visible worksheets, which come first in the result of [`first_rows`]. Returns `None` for HTML.
+/// Returns the number of visible worksheets, which come first in the result of [`first_rows`]. Returns `None` for HTML, text or
+/// a damaged workbook.
 pub fn count_visible_sheets(bytes: &[u8]) -> Option<usize> {
     let is_visible = |sheet: &&Sheet| sheet.typ == SheetType::WorkSheet && sheet.visible == SheetVisible::Visible;
     Some(metadata(bytes)?.iter().filter(is_visible).count())
@@ -82,7 +83,8 @@ fn metadata(bytes: &[u8]) -> Option<Vec<Sheet>> {
     sheets.ok().flatten()
 }
 
-/// Builds a plan from only an object's `sheet` and `columns`. Its other options may not be workbook options.
+/// Builds workbook options from only the `sheet` and `columns` of a source object, because its other options may not be
+/// workbook options. Returns `None` if those two are invalid.
 fn plan_of(options: &toml::Table) -> Option<WorkbookOptions> {
     let option = |name: &str| Some((name.to_owned(), options.get(name)?.clone()));
     let subset: toml::Table = ["sheet", "columns"].into_iter().filter_map(option).collect();

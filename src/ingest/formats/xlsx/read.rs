@@ -33,7 +33,7 @@ fn convert_library_error(error: &XlsxError) -> Fault {
     }
 }
 
-/// Sends the rows of the selected sheets to `out`.
+/// Decodes a workbook (`.xlsx`, `.xls`, HTML or delimited text) and sends the rows of the sheets that `plan` selects to `out`.
 ///
 /// # Errors
 /// The workbook is rejected, or the receiver has gone.
@@ -84,7 +84,7 @@ pub fn read(bytes: Vec<u8>, plan: &WorkbookOptions, out: &mut RowSender<'_>) -> 
     found.end()
 }
 
-/// Returns the index of a sheet among all sheets of the workbook.
+/// Returns the index of the sheet `name` among all sheets of the workbook, or 0 if there is no such sheet.
 pub fn index_of(sheets: &[calamine::Sheet], name: &str) -> usize {
     sheets.iter().position(|sheet| sheet.name == name).unwrap_or_default()
 }
@@ -98,13 +98,14 @@ fn number(value: &DataRef<'_>) -> Option<f64> {
     }
 }
 
-/// Returns the value that a cell shows. With `is_unknown` it is the error for an uncomputed formula, since libraries that
-/// write workbooks leave computing to Excel.
+/// Returns a cell's value with its special number format applied. If `is_unknown` says that its formula was never computed,
+/// returns Excel's error for that instead, because libraries that write workbooks leave computing to Excel.
 pub fn value<'a>(value: DataRef<'a>, is_unknown: bool, format: Option<&Arc<SpecialFormat>>) -> DataRef<'a> {
     if is_unknown { DataRef::Error(CellErrorType::GettingData) } else { apply_format(value, format) }
 }
 
-/// Returns the special number formats of a sheet's cells. Few workbooks have any.
+/// Returns, by cell position, the number formats in the sheet `name` that need special handling: zero-padded codes and numbers
+/// mistaken for dates. Few workbooks have any.
 pub fn formats<R: Read + Seek>(book: &mut Xlsx<R>, name: &str) -> Result<CellFormats, XlsxError> {
     let mut cells = book.worksheet_cells_reader(name)?;
     let format = |style: &Style| SpecialFormat::of(&style.number_format.as_ref()?.format_code).map(Arc::new);
@@ -120,7 +121,8 @@ pub fn formats<R: Read + Seek>(book: &mut Xlsx<R>, name: &str) -> Result<CellFor
     Ok(found)
 }
 
-/// Like [`read`], for an `.xls` workbook, which `calamine` loads completely.
+/// Sends the rows of the selected sheets of an `.xls` workbook to `out`. Unlike for `.xlsx`, `calamine` loads the workbook
+/// completely.
 fn read_xls(bytes: &[u8], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Result<(), StopReason> {
     let stream = xls::stream(bytes, &plan.limits)?;
     let is_computed = xls::has_summary(bytes);
@@ -151,10 +153,10 @@ fn read_xls(bytes: &[u8], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Re
     found.end()
 }
 
-/// Reads the tables of an HTML, XML or text file that is named like a workbook.
+/// Sends to `out` the rows of the tables parsed from an HTML, XML or text file that is named like a workbook.
 ///
-/// For HTML, all tables with the columns are read. For named sheets, the selected ones are read, or else the first that has
-/// the columns.
+/// For HTML, all tables with the adapter's columns are read. For named sheets, the selected sheets are read, or else the first
+/// that has those columns.
 fn read_text_tables(tables: &[text_formats::Table], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Result<(), StopReason> {
     let names: Vec<&str> = tables.iter().map_while(|table| table.name.as_deref()).collect();
     let selected = if names.is_empty() { (0..tables.len()).collect() } else { selected_indexes(&names, &plan.sheet) };
@@ -190,8 +192,8 @@ struct SheetMatches {
 }
 
 impl SheetMatches {
-    /// Records the result for one sheet. A sheet without the header is skipped, but one with most of its columns has been
-    /// altered and rejects the workbook.
+    /// Notes whether one sheet had the header: `missing` holds its missing-column errors, or is `None` if it did. A sheet
+    /// without the header is skipped, but a sheet with most of the columns has been altered and rejects the workbook.
     fn record_sheet(&mut self, missing: Option<Vec<Fault>>, plan: &WorkbookOptions) -> Result<(), StopReason> {
         match missing {
             None => self.any = true,
@@ -218,7 +220,7 @@ pub fn names(sheets: &[calamine::Sheet]) -> Vec<&str> {
     sheets.into_iter().map(|sheet| sheet.name.as_str()).collect()
 }
 
-/// Returns the indexes of the selected sheets.
+/// Returns the indexes in `names` of the sheets that `selector` picks by number, name or pattern. Empty if none matches.
 pub fn selected_indexes(names: &[&str], selector: &SheetSelector) -> Vec<usize> {
     let all = || names.iter().enumerate();
     match selector {
@@ -230,7 +232,8 @@ pub fn selected_indexes(names: &[&str], selector: &SheetSelector) -> Vec<usize> 
     }
 }
 
-/// Returns the sheets to read, each with its zero-based position in the selection and its name.
+/// Returns the sheets that `selector` picks, each as its zero-based position in the selection and its name. Fails if none
+/// matches, or if a picked name appears twice in the workbook.
 fn choose(sheets: &[calamine::Sheet], selector: &SheetSelector) -> Result<Vec<(u64, String)>, Fault> {
     let names = names(sheets);
     let found = selected_indexes(&names, selector);

@@ -45,7 +45,8 @@ pub struct Scanned<'a> {
     pub marks: Vec<Marks>,
 }
 
-/// Scans a workbook, and rejects it if it exceeds the limits or contains something that no genuine workbook does.
+/// Scans an `.xlsx` before `calamine` opens it, and rejects it if it exceeds the limits or contains something that no genuine
+/// workbook does. Returns the workbook without oversized texts, and each sheet's marked cells and hidden rows.
 ///
 /// # Errors
 /// The first violation found.
@@ -239,7 +240,8 @@ fn count_element(element: &BytesStart<'_>, counts: &mut Counts, cursor: &mut Cel
     }
 }
 
-/// Limits the memory that `calamine` allocates beyond the file's content. A failed allocation aborts the process.
+/// Rejects a workbook whose declared shared string count or styles would make `calamine` allocate far more memory than the
+/// file's content needs. Called for each XML element. A failed allocation would abort the process.
 fn check_preallocation(element: &BytesStart<'_>, counts: &mut Counts, limits: &Limits) -> Result<(), Fault> {
     match element.local_name().as_ref() {
         "sst" => {

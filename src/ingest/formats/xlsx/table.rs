@@ -75,12 +75,14 @@ impl<'a> SheetReader<'a> {
         }
     }
 
-    /// Processes the cells of the next row.
+    /// Processes the sheet row with the zero-based index `number`. Searches for the header until it is found, then decodes each
+    /// row and passes it on to `out`, skipping totals and remarks.
     pub fn row(&mut self, number: u32, cells: &[Cell<DataRef<'_>>], out: &mut RowSender<'_>) -> Result<(), StopReason> {
         self.line(number, cells, None, out)
     }
 
-    /// Like [`Self::row`], for a line of delimited text that may have a row-level error.
+    /// Processes one row like [`Self::row`]. `fault` is the error, if any, from splitting a line of delimited text into cells,
+    /// and rejects that row.
     pub fn line(
         &mut self,
         number: u32,
@@ -106,7 +108,8 @@ impl<'a> SheetReader<'a> {
         self.totals.process_row(row, faults, out)
     }
 
-    /// Starts reading rows under a new header.
+    /// Makes `names` the header for the following rows, after sending the rows still buffered under the previous header. Fails
+    /// if a column that the mapping script reads is missing.
     fn set_header(&mut self, names: HeaderColumns, out: &mut RowSender<'_>) -> Result<(), StopReason> {
         self.plan.required.check(HEADER, names.iter().map(|(_, name)| name.as_str())).map_err(StopReason::Faults)?;
         self.header = names.into_iter().map(|(at, name)| Column { at, kind: self.plan.kind(&name), name }).collect();
@@ -124,12 +127,14 @@ impl<'a> SheetReader<'a> {
         self.plan.columns.len() > 2 || known.count() * 2 > names.len()
     }
 
-    /// Returns whether the names are in other positions than in the current header.
+    /// Returns whether the columns of a repeated header, given as indexes and names, are in other positions than in the current
+    /// header.
     fn has_moved(&self, names: &[(u32, String)]) -> bool {
         names.iter().any(|(at, name)| self.header.iter().any(|column| (column.at == *at) != (column.name == *name)))
     }
 
-    /// Finishes the sheet. Returns the missing-column errors if it had no header.
+    /// Sends the sheet's remaining buffered rows to `out` and returns `None`. If the sheet had no header, returns the
+    /// missing-column errors instead.
     pub fn finish(self, out: &mut RowSender<'_>) -> Result<Option<Vec<Fault>>, StopReason> {
         if self.header.is_empty() {
             return Ok(Some(self.search.missing_column_errors(self.plan)));
@@ -198,7 +203,8 @@ impl<'a> SheetReader<'a> {
         data
     }
 
-    /// Records the values of the merged regions that begin in this row.
+    /// Remembers the values, or errors, of the merged regions that begin in row `number`, so that the rows below can be filled
+    /// from them.
     fn start_regions(&mut self, number: u32, values: &[Option<Cow<'_, str>>], faults: &[Fault]) {
         while let Some(region) = self.merged.pop_if(|region| region.start.0 <= number) {
             if region.start.0 < number {
@@ -219,8 +225,8 @@ impl<'a> SheetReader<'a> {
         }
     }
 
-    /// Fills empty cells from merged regions. Returns the columns and errors of unreadable regions, which must not count as
-    /// empty in any of their rows.
+    /// Fills the empty cells of row `number` from the merged regions that cover them. Returns the column indexes and errors of
+    /// unreadable regions, which must not count as empty in any of their rows.
     fn fill_merged_cells(&self, number: u32, values: &mut [Option<Cow<'_, str>>]) -> (Vec<usize>, Vec<Fault>) {
         let (mut unreadable, mut faults) = (Vec::new(), Vec::new());
         for (index, (value, fill)) in values.iter_mut().zip(&self.fill).enumerate() {

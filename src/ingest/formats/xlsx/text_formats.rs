@@ -13,7 +13,8 @@ use errors::Fault;
 /// A description of the file's real format, and its tables.
 pub type DetectedTables = (&'static str, Vec<Table>);
 
-/// Parses the tables of a text file. Returns `None` if the bytes are not text.
+/// Parses an HTML, XML or delimited text file that is named like a workbook. Returns a description of its real format and its
+/// tables, or `None` if the bytes are not text.
 ///
 /// # Errors
 /// The text has no table, or has more cells than the workbook limits allow.
@@ -41,8 +42,8 @@ pub fn tables(bytes: &[u8], limits: &Limits, plan: Option<&WorkbookOptions>) -> 
     Ok(Some((kind, tables)))
 }
 
-/// Interprets a cell's text as Excel would, where the text itself would be a wrong value: errors and floats. Other numbers
-/// keep all their digits.
+/// Converts the text of an HTML or CSV cell to a cell value. Formula errors and stored floats are parsed as Excel would,
+/// because their text would be a wrong value. Other numbers stay text and keep all their digits.
 pub fn value(text: &str) -> DataRef<'_> {
     if text == html_table::UNCOMPUTED {
         return DataRef::Error(CellErrorType::GettingData);

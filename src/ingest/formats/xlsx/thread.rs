@@ -85,7 +85,8 @@ impl Rows {
         }
     }
 
-    /// Reads to the end and returns the row count. Also returns a reader over the cached rows if they are small enough.
+    /// Reads the workbook to the end and returns its row count. Also returns a reader that replays the rows, unless they exceed
+    /// `MAX_CACHED_BYTES`.
     pub fn count(self) -> Result<(u64, Option<Self>), Vec<Fault>> {
         if self.ended {
             return Ok((self.rows.len() as u64, Some(self)));

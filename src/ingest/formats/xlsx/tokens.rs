@@ -26,7 +26,7 @@ pub struct Tokens<'a> {
 }
 
 impl<'a> Tokens<'a> {
-    /// Reads tokens of up to `window` bytes, and buffers twice as much.
+    /// Creates an XML tokenizer over a ZIP entry. It parses tokens of up to `window` bytes, and buffers twice as much.
     pub fn new(entry: Inflater<'a>, window: usize) -> Self {
         let window = Window { entry, size: window, bytes: Vec::new(), start: 0, dropped: 0, has_more: true, is_overrun: false };
         let mut reader = Reader::from_reader(window);
@@ -103,7 +103,8 @@ impl Window<'_> {
         Ok(())
     }
 
-    /// Skips to the next markup if the window starts with a text or CDATA section that does not end in it.
+    /// If the buffer starts with a text or CDATA section that does not end within it, skips to the next markup and returns
+    /// `true`. Otherwise returns `false`.
     fn skip_long_text(&mut self) -> Result<bool, Fault> {
         if !self.has_more {
             return Ok(false);

@@ -62,7 +62,8 @@ impl RowClassifier {
         Self { columns: names.into_iter().map(column).collect(), ..Self::default() }
     }
 
-    /// Classifies a row. A record is emitted, or rejected if it has `faults`. A total is skipped and counted.
+    /// Classifies a sheet row and acts on it. A record is sent to `out`, as a rejected row if it has `faults`. A total is
+    /// skipped and counted. An unclear row is held until the next record or the end of the sheet.
     pub fn process_row(&mut self, row: DecodedRow, faults: Vec<Fault>, out: &mut RowSender<'_>) -> Result<(), StopReason> {
         let texts = self.texts(&row);
         let sum = has_total_label(&texts);
@@ -91,7 +92,8 @@ impl RowClassifier {
         }
     }
 
-    /// Finishes the sheet. The undecided rows are now known to be below the table.
+    /// Ends the sheet. Rows that are still undecided are below the table, so totals and footers among them are skipped and the
+    /// others are sent to `out` as rejected.
     pub fn finish(mut self, out: &mut RowSender<'_>) -> Result<(), StopReason> {
         self.resolve_undecided(true, out)
     }
@@ -103,7 +105,8 @@ impl RowClassifier {
         }
     }
 
-    /// Classifies a fully readable row. `sum` is whether it contains a word for "total".
+    /// Classifies a row without cell errors as a record, a total (which includes a repeated header) or undecided. `sum` is
+    /// whether the row contains a word for "total".
     fn classify(&self, texts: &Texts<'_>, sum: bool) -> RowClass {
         let is_repeated_header =
             self.columns.iter().zip(texts).all(|(column, text)| text.is_none_or(|text| nfkc(text) == column.name));
@@ -149,7 +152,8 @@ impl RowClassifier {
         }
     }
 
-    /// Classifies a partly unreadable row by its words alone, such as a total with an uncomputed `=SUM`.
+    /// Classifies a row with unreadable cells, such as a total with an uncomputed `=SUM`, by its wording instead of its sums.
+    /// `sum` is whether the row contains a word for "total".
     fn classify_by_words(&self, texts: &Texts<'_>, sum: bool) -> RowClass {
         let is_below = self.records[0] > 0 && sum && (ends_in_sum(texts) || count_words(texts) == 1);
         if !self.total_words_are_values && (is_below || has_bare_sum(texts)) {
@@ -162,7 +166,7 @@ impl RowClassifier {
         }
     }
 
-    /// Returns whether the row lacks half of the text values that all records have.
+    /// Returns whether the row is empty in at least half of the non-numeric columns that every earlier record filled.
     ///
     /// Before the first record, the threshold is half of all columns, or a third if the row is labelled as a total or remark.
     fn is_sparse(&self, texts: &Texts<'_>, is_labelled: bool) -> bool {
@@ -206,7 +210,8 @@ impl RowClassifier {
         }
     }
 
-    /// Resolves the undecided rows: skips totals and, at the end, footers, and rejects the rest.
+    /// Empties the buffer of undecided rows. Totals are skipped, as are footers if `at_end` says that the sheet has ended. The
+    /// other rows are sent to `out` as rejected.
     fn resolve_undecided(&mut self, at_end: bool, out: &mut RowSender<'_>) -> Result<(), StopReason> {
         for row in std::mem::take(&mut self.undecided) {
             let texts = self.texts(&row);

@@ -80,8 +80,8 @@ pub(super) fn is_remark(texts: &Texts<'_>) -> bool {
     texts.iter().flatten().any(|text| has_label(text))
 }
 
-/// Returns whether the first value or most values are labelled remarks. A name followed by 新增：待补材料 is a person without a
-/// number yet, and not a footer.
+/// Returns whether a row looks like a footer: its first value, or most of its values, have the form `label: value`. A name
+/// followed by 新增：待补材料 is a person without an ID number yet, and not a footer.
 pub(super) fn is_footer(texts: &Texts<'_>) -> bool {
     let labels: Vec<bool> = texts.iter().flatten().map(|text| has_label(text)).collect();
     labels.first() == Some(&true) || labels.iter().filter(|label| **label).count() * 2 > labels.len()

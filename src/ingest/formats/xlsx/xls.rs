@@ -28,13 +28,13 @@ const SHORT_STREAM: usize = 4096;
 /// An `.xls` workbook that `calamine` has loaded completely.
 pub type XlsBook = Xls<Cursor<Vec<u8>>>;
 
-/// Returns whether the bytes are a compound file, or Excel records without one.
+/// Returns whether the bytes look like an `.xls` workbook: an OLE compound file, or bare Excel (BIFF) records without one.
 pub fn is_xls(bytes: &[u8]) -> bool {
     bytes.starts_with(MAGIC) || xls_bare::is_bare(bytes)
 }
 
-/// Returns whether a workbook stream predates Excel 97. Like `calamine`, it decides by the version and type in the first
-/// record.
+/// Returns whether a workbook stream predates Excel 97, and so stores strings as bytes in a code page instead of Unicode. Like
+/// `calamine`, it decides by the version and type in the first record.
 pub fn has_byte_strings(stream: &[u8]) -> bool {
     matches!(
         (u16_at(stream, 4), u16_at(stream, 6)),
@@ -71,8 +71,8 @@ pub fn stream(bytes: &[u8], limits: &Limits) -> Result<Vec<u8>, Fault> {
     read.map_err(|_| damaged_workbook_error()).map(|_| stream)
 }
 
-/// Returns a copy of the file without the left sibling of the workbook's directory entry. `JExcelApi` puts the properties
-/// there, violating the sort order.
+/// Returns a copy of a compound file in which the `Workbook` directory entry has no left sibling. `JExcelApi` puts the document
+/// properties there, violating the sort order. Returns `None` if that entry does not directly follow the root.
 fn repair_directory_order(bytes: &[u8]) -> Option<Vec<u8>> {
     let directory = u32::from_le_bytes(bytes.get(48..52)?.try_into().ok()?);
     // The header takes one sector, and the first directory entry is the root.
@@ -82,7 +82,8 @@ fn repair_directory_order(bytes: &[u8]) -> Option<Vec<u8>> {
     Some(copy)
 }
 
-/// Scans and opens the records of a workbook. `charset` is the `encoding` option.
+/// Checks an `.xls` record stream against `limits` and loads it with `calamine`. `charset` is the adapter's `encoding` option,
+/// for workbooks from before Excel 97.
 ///
 /// # Errors
 /// The workbook is damaged, password-protected, or exceeds its limits.
@@ -118,7 +119,8 @@ pub fn password_error() -> Fault {
     Fault::new(BROKEN, "the workbook is protected by a password").hint("send it without one")
 }
 
-/// Splits off the first record. Returns its type, its content and the rest of the stream.
+/// Splits the first BIFF record off an `.xls` stream. Returns its type, its content and the rest of the stream, or `None` if no
+/// complete record remains.
 pub fn record(stream: &[u8]) -> Option<(u16, &[u8], &[u8])> {
     let [kind_low, kind_high, low, high, more @ ..] = stream else { return None };
     let (kind, length) = (u16::from_le_bytes([*kind_low, *kind_high]), u16::from_le_bytes([*low, *high]));
@@ -130,7 +132,8 @@ pub fn u16_at(bytes: &[u8], at: usize) -> Option<u16> {
     bytes.get(at..at + 2).map(|two| u16::from_le_bytes([two[0], two[1]]))
 }
 
-/// Calls `each` with the cells of every non-empty row.
+/// Calls `each` with the zero-based index and the non-empty cells of every non-empty row of an `.xls` sheet, after applying the
+/// special number `formats`.
 ///
 /// # Errors
 /// The first error from `each`.

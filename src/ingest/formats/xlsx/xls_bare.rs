@@ -32,12 +32,14 @@ const FIRST_CUSTOM_FORMAT: u16 = 164;
 /// A worksheet on its own has no name.
 const SHEET_NAME: &[u8] = b"\x06Sheet1";
 
-/// Returns whether the file starts with a BOF record.
+/// Returns whether the file starts directly with an Excel BOF (beginning of file) record, and so is an `.xls` without a
+/// compound file around it.
 pub fn is_bare(bytes: &[u8]) -> bool {
     record(bytes).is_some_and(|(kind, content, _)| BOFS.contains(&kind) && (4..=20).contains(&content.len()) && content[3] <= 1)
 }
 
-/// Returns the workbook stream for a file for which [`is_bare`] is true.
+/// Converts an `.xls` without a compound file (see [`is_bare`]) to a workbook stream that `calamine` can read. A single early
+/// worksheet is wrapped in an Excel 95 workbook.
 ///
 /// # Errors
 /// The file is truncated, has a password, or is not a worksheet.
@@ -118,7 +120,8 @@ impl Converter {
         push(&mut self.globals, FORMAT, &[&index.to_le_bytes(), text])
     }
 
-    /// Converts a BIFF2 cell. Its font and number format share one byte, which becomes the index of its XF record.
+    /// Converts a BIFF2 cell to a BIFF5 record of type `kind` that holds `value`, and appends it to the sheet. The cell's font
+    /// and number format share one byte, which becomes the index of its XF record. Returns `None` for an impossible length.
     fn cell_2(&mut self, kind: u16, cell: &[u8], value: &[&[u8]]) -> Option<()> {
         let xf = if self.version == BOF_2 { *cell.get(5)? } else { 0 };
         push(&mut self.cells, kind, &[cell.get(..4)?, &[xf, 0], &value.concat()])
@@ -147,7 +150,8 @@ impl Converter {
     }
 }
 
-/// Appends a record whose content is the concatenation of `parts`.
+/// Appends a BIFF record of type `kind` whose content is the concatenation of `parts`. Returns `None` if the content exceeds
+/// 65,535 bytes.
 fn push(stream: &mut Vec<u8>, kind: u16, parts: &[&[u8]]) -> Option<()> {
     let length = u16::try_from(parts.iter().map(|part| part.len()).sum::<usize>()).ok()?;
     stream.extend(kind.to_le_bytes().into_iter().chain(length.to_le_bytes()));

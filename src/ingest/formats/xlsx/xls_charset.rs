@@ -37,7 +37,8 @@ pub fn code_page(stream: &[u8], configured: Option<Charset>) -> u16 {
     }
 }
 
-/// Checks that the workbook is not in the other Chinese encoding throughout. UTF-8 often decodes as GBK without an error.
+/// Checks that an old `.xls` that is read as GB18030 is not really in UTF-8 throughout, or the reverse. UTF-8 often decodes as
+/// GBK without an error.
 ///
 /// # Errors
 /// All Chinese text of the workbook is in another encoding.
@@ -55,7 +56,7 @@ pub fn check(stream: &[u8], configured: Option<Charset>) -> Result<(), Fault> {
     })
 }
 
-/// Iterates over the raw strings of all cells.
+/// Iterates over the undecoded text of the cells that store their own string (Label and `RString` records) in an `.xls` stream.
 fn labels(stream: &[u8]) -> impl Iterator<Item = &[u8]> {
     let cells = all_records(stream).filter(|(kind, _)| LABELS.contains(kind));
     cells.filter_map(|(_, cell)| cell.get(8..8 + usize::from(u16_at(cell, 6)?)))

@@ -29,7 +29,8 @@ const EMPTY: [u8; 8] = [3, 0, 0, 0, 0, 0, 0xff, 0xff];
 const POI: [u8; 14] = [0, 0, 0, 0, 0, 0, 0, 0, 2, 0, 0, 0, 0, 0];
 const JEXCEL: [u8; 14] = [0, 0, 0, 0, 0, 0, 0x10, 0x40, 2, 0, 0, 0, 0xe0, 0xfc];
 
-/// Returns the special formats of the cells in the sheet with this zero-based index.
+/// Returns, by cell position, the number formats that need special handling (zero-padded codes, numbers mistaken for dates) in
+/// the `.xls` sheet with this zero-based index.
 pub fn sheet_formats(stream: &[u8], index: usize) -> CellFormats {
     let (mut formats, mut styles) = (HashMap::new(), Vec::new());
     for (kind, content) in records(stream) {
@@ -44,7 +45,8 @@ pub fn sheet_formats(stream: &[u8], index: usize) -> CellFormats {
     if formats.is_empty() { CellFormats::new() } else { cells(sheet(stream, index), &styles) }
 }
 
-/// Returns the positions of formulas whose cached result is only their writer's default.
+/// Returns the row and column of each formula in the sheet `index` whose cached result is only the default of the library that
+/// wrote the file.
 ///
 /// 0 and an empty string may also be real results. So 0 counts only if the workbook has no other result. The empty string
 /// counts only if the sheet has no other result and no row index, as with xlwt.
@@ -65,7 +67,8 @@ pub fn sheet(stream: &[u8], index: usize) -> &[u8] {
     offset.and_then(|(low, high)| stream.get((usize::from(low) | usize::from(high) << 16)..)).unwrap_or_default()
 }
 
-/// Iterates over record types and contents up to the end of the current substream.
+/// Iterates over the type and content of each BIFF record in `part`, up to the first end-of-file record, which closes the
+/// workbook globals or a sheet.
 pub fn records(part: &[u8]) -> impl Iterator<Item = (u16, &[u8])> {
     all_records(part).take_while(|(kind, _)| *kind != END)
 }
@@ -99,7 +102,8 @@ fn cells(sheet: &[u8], styles: &[Option<Arc<SpecialFormat>>]) -> CellFormats {
     found
 }
 
-/// Parses a Format record, and returns its number if it is a special format. Its string has one or two bytes per character.
+/// Parses a BIFF Format record into the id that styles refer to and the format itself. Returns `None` unless the format is a
+/// zero-padded code or a number that would be mistaken for a date. `has_byte_strings` means a workbook from before Excel 97.
 fn format(content: &[u8], has_byte_strings: bool) -> Option<(u16, SpecialFormat)> {
     if has_byte_strings {
         let bytes = content.get(3..3 + usize::from(*content.get(2)?))?;

@@ -106,8 +106,8 @@ fn string_index(cell: &[u8]) -> Option<usize> {
     Some(usize::from(u16_at(cell, 6)?) | usize::from(u16_at(cell, 8)?) << 16)
 }
 
-/// Returns whether a run with visible characters has a struck-out font. The text before the first run has the font of the
-/// cell.
+/// Returns whether any visible part of a rich text has a struck-out font. `fonts` says, by font index, which fonts are struck
+/// out. The text before the first run has the cell's font and is not checked.
 fn has_struck_run(text: &RichText, fonts: &[bool]) -> bool {
     let ends = text.runs.iter().skip(1).map(|(start, _)| usize::from(*start)).chain([text.units.len()]);
     text.runs.iter().zip(ends).any(|((start, font), end)| {
@@ -116,8 +116,8 @@ fn has_struck_run(text: &RichText, fonts: &[bool]) -> bool {
     })
 }
 
-/// Parses the text of an RSTRING cell. Before Excel 97 it has no flags, and the numbers of its runs take one byte instead of
-/// two.
+/// Parses the text and font runs of an RSTRING cell, or returns `None` if it is truncated. Before Excel 97 (`has_byte_strings`)
+/// it has no flags, and the numbers of its runs take one byte instead of two.
 fn rich_label(cell: &[u8], has_byte_strings: bool) -> Option<RichText> {
     let numbers = |bytes: &[u8], width: usize| -> Vec<u16> {
         bytes.chunks_exact(width).map(|number| u16_at(number, 0).unwrap_or_else(|| number[0].into())).collect()

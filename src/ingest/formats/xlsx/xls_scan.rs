@@ -47,7 +47,8 @@ const CELLS: [u16; 8] = [FORMULA, LABEL, RICH, SHARED, SHORTS, 0x0203, 0x0205, 0
 /// A minimal formula of one token, a missing argument. It replaces the real formula.
 const NO_TOKENS: [u8; 3] = [1, 0, 0x16];
 
-/// Returns a copy of the stream that is safe for `calamine`, without declared sizes, named ranges and formula tokens.
+/// Checks an `.xls` record stream against `limits`, and returns a copy that is safe for `calamine`: without declared sheet
+/// sizes, named ranges and formula tokens.
 ///
 /// # Errors
 /// The first damaged record or exceeded limit.
@@ -99,7 +100,8 @@ impl<'a> Scan<'a> {
         Ok((at, kind, content))
     }
 
-    /// Hides a record by giving it an unknown type, which keeps the offsets of the others.
+    /// Hides the BIFF record at offset `at` from `calamine` by giving it an unknown type in the copy. This keeps the offsets of
+    /// the other records.
     fn hide(&mut self, at: usize) {
         self.copy[at..at + 2].fill(0xff);
     }
@@ -175,8 +177,8 @@ impl<'a> Scan<'a> {
         self.count_text(kind, content)
     }
 
-    /// Adds a cell's string to the text total. Memory is allocated for the declared characters, present or not, at up to
-    /// three bytes each.
+    /// Adds a cell's string to the workbook's total text size, and fails if that exceeds the limit. It counts three bytes per
+    /// declared character, because memory is allocated for declared characters whether or not they are present.
     fn count_text(&mut self, kind: u16, content: &[u8]) -> Result<(), Fault> {
         let declared = |at: usize| u16_at(content, at).map(|characters| 3 * u64::from(characters));
         let bytes = match kind {

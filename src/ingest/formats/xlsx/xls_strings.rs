@@ -21,7 +21,8 @@ pub struct RichText {
     pub runs: Vec<(u16, u16)>,
 }
 
-/// Returns the maximum UTF-8 size of each string. `parts` are the contents of the shared string records.
+/// Returns an upper bound on the UTF-8 size, in bytes, of each shared string of an `.xls`. `parts` are the contents of the
+/// shared string records.
 ///
 /// # Errors
 /// The strings are damaged, or there are more than `limit`.
@@ -37,7 +38,8 @@ pub fn sizes(parts: &[&[u8]], limit: u64) -> Result<Vec<u64>, Fault> {
     Ok(sizes)
 }
 
-/// Returns the indexes of the strings that satisfy `predicate`. A string with a single font is passed as empty.
+/// Returns the indexes of the shared strings in the records `parts` that satisfy `predicate`. A string with a single font is
+/// passed as empty.
 ///
 /// # Errors
 /// The strings are damaged.
@@ -51,7 +53,8 @@ pub fn matching(parts: &[&[u8]], predicate: impl Fn(&RichText) -> bool) -> Resul
     Ok(found)
 }
 
-/// Calls `visit` with the size and the runs of each string.
+/// Calls `visit` with the maximum UTF-8 size and the font runs of each shared string in the records `parts`. Stops at the first
+/// error from `visit` or damaged string.
 fn for_each_string(parts: &[&[u8]], mut visit: impl FnMut(u64, &RichText) -> Result<(), Fault>) -> Result<(), Fault> {
     let Some((first, more)) = parts.split_first() else { return Ok(()) };
     // Skip the declared counts, which `calamine` ignores too.
@@ -70,7 +73,7 @@ struct Parts<'a> {
 }
 
 impl Parts<'_> {
-    /// Advances to the next record.
+    /// Moves on to the next continuation record of the shared strings. Returns `None` if there are no more.
     fn next_record(&mut self) -> Option<()> {
         self.rest = self.more.next().copied()?;
         Some(())

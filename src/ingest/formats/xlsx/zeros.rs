@@ -24,7 +24,8 @@ enum Piece {
 }
 
 impl ZeroPadFormat {
-    /// Parses a number format. Returns `None` unless it requires at least two digits and has neither decimals nor date parts.
+    /// Parses an Excel number format that pads a code with zeros, such as `000000`. Returns `None` unless it requires at least
+    /// two digits and has neither decimals nor date parts.
     pub fn of(format: &str) -> Option<Self> {
         // Excel limits a format to 255 characters.
         let (mut pieces, mut rest) = (Vec::new(), format.chars().take(255));

@@ -31,7 +31,8 @@ pub struct UsualFields {
 }
 
 impl UsualFields {
-    /// Adopts the fields of a row that differed from the usual ones, if it is flat.
+    /// Makes a row's field names, in `order`, the ones expected of later rows, if the row is flat (only single text fields).
+    /// Stops learning after 255 rows that did not match.
     fn learn(&mut self, order: Vec<String>, members: &Map<String, Value>, rules: &XmlRules) {
         if self.mismatches == u8::MAX {
             return;
@@ -135,7 +136,8 @@ impl<'r> RowBuilder<'r> {
         }
     }
 
-    /// Handles a start tag on the flat fast path. Returns false unless it is the row itself or the next usual field.
+    /// Handles a start tag on the fast path for rows that have the same flat fields as earlier rows. Returns `false`, meaning
+    /// that the caller must build nested maps, unless the tag is the row itself or the next expected field.
     fn try_flat_element(&mut self, start: &BytesStart<'_>) -> bool {
         let Some(flat) = &mut self.flat else { return false };
         let next = flat.names.get(flat.texts.len()).is_some_and(|name| name == start.local_name().as_ref());
@@ -149,8 +151,8 @@ impl<'r> RowBuilder<'r> {
         }
     }
 
-    /// Switches from the flat fast path to nested maps, for a row that differs from the usual ones. `open` is its number of
-    /// open elements.
+    /// Converts the fields read so far on the flat fast path to nested maps, because this row's shape differs from that of
+    /// earlier rows. `open` is the row's number of open elements.
     fn leave_fast_path(&mut self, open: usize) {
         let Some(mut flat) = self.flat.take() else { return };
         let mut fields: Vec<(String, Value)> = flat.names.iter().cloned().zip(flat.texts.iter().map(Value::from)).collect();
@@ -190,8 +192,8 @@ impl<'r> RowBuilder<'r> {
         }
     }
 
-    /// Rejects the row. The error names the innermost element only if that name looks like a schema identifier and not like
-    /// data.
+    /// Stores `fault` as the row's error, unless it already has one, and discards its values. The error names the innermost
+    /// element only if that name looks like a schema identifier and not like data.
     pub fn reject(&mut self, fault: Fault) {
         if self.fault.is_some() {
             return;
@@ -203,7 +205,8 @@ impl<'r> RowBuilder<'r> {
         self.frames.clear();
     }
 
-    /// Returns the finished row as an object, or its first error.
+    /// Returns the finished row's fields, or its first error. A flat row with new field names updates `usual`, the fields
+    /// expected of later rows. In validate-only mode the data is null.
     pub fn finish(mut self, usual: &mut UsualFields) -> Result<RowData, Fault> {
         if let Some(fault) = self.fault {
             return Err(fault);

@@ -29,7 +29,8 @@ pub trait Events<'a> {
     /// Returns the beginning of the current row as UTF-8, for its dead letter.
     fn tape(&self) -> &[u8];
 
-    /// Returns why reading stopped, if the cause was not a parse error.
+    /// Returns why reading stopped if a size limit was exceeded or the input failed. Returns `None` otherwise, including after
+    /// a parse error.
     fn stop(&self) -> Option<StopCause> {
         None
     }
@@ -103,7 +104,8 @@ impl<'a> InMemoryDocument<'a> {
         Ok(Self::of(bytes, rules.charset))
     }
 
-    /// Like [`Self::new`], without a size limit.
+    /// Decodes an XML document from `charset` to text, without the size limit of [`Self::new`]. Invalid bytes become a marker
+    /// that later rejects their row.
     pub fn of(bytes: &'a [u8], charset: Charset) -> Self {
         let encoding = if charset == Charset::Utf8 { UTF_8 } else { GB18030 };
         let text = encoding.decode_without_bom_handling_and_without_replacement(bytes).unwrap_or_else(|| {

@@ -32,7 +32,8 @@ impl Xml {
         Ok(Self { rules: Arc::new(XmlRules::new(table)?) })
     }
 
-    /// Opens a file at its start. A byte order mark overrides the configured charset, and UTF-16 is transcoded to UTF-8.
+    /// Opens a file at its start, and returns the input with the rules to decode it by. A byte order mark overrides the
+    /// configured charset, and UTF-16 is transcoded to UTF-8.
     fn open<'a>(&self, input: impl Input + 'a) -> io::Result<(Box<dyn Input + 'a>, Arc<XmlRules>)> {
         let (input, marked) = bom::open(input, false)?;
         let rules =

@@ -166,24 +166,24 @@ impl XmlRules {
         self
     }
 
-    /// Adapts the rules to an envelope around an embedded document. Invalid characters are not checked here, so that they
-    /// reject only their own row.
+    /// Adapts the rules to an outer XML document whose text holds another document. Invalid characters are not checked in the
+    /// outer document, so that they reject only their own row of the inner one.
     #[must_use]
     pub fn for_envelope(mut self) -> Self {
         self.unchecked = true;
         self
     }
 
-    /// Adapts the rules to a service response. The caller interprets a document without rows, and a diffgram's schema,
-    /// previous rows and errors are skipped.
+    /// Adapts the rules to a web service response. A document without rows is left to the caller to interpret. In a .NET
+    /// diffgram, the schema, previous row versions and errors are skipped.
     #[must_use]
     pub fn for_response(mut self) -> Self {
         self.is_response = true;
         self
     }
 
-    /// Detects renamed rows only by these `fields`, and no longer treats another list as an error. See
-    /// [`Document::seems_renamed`].
+    /// Sets the `fields` by which a row under an unexpected element name is recognized. Only such elements then count as
+    /// renamed rows, and another list of elements is no longer an error. See [`Document::seems_renamed`].
     #[must_use]
     pub fn with_key_fields(mut self, fields: &[String]) -> Self {
         (self.key, self.by_key_alone) = (fields.to_vec(), true);

@@ -70,7 +70,8 @@ impl<R: Read> LimitedUtf8Reader<R> {
         }
     }
 
-    /// Starts a new token. Unless `keep` is set, the saved beginning of the row is cleared.
+    /// Resets the size limit for the next XML token. Unless `keep` is set, also clears the beginning of the current row that is
+    /// saved for its dead letter.
     pub fn token(&mut self, keep: bool) {
         self.token_end = self.consumed + TOKEN_BYTES;
         if !keep {
@@ -87,7 +88,7 @@ impl<R: Read> LimitedUtf8Reader<R> {
         1 + self.lines + line_ends(&self.out[..self.at])
     }
 
-    /// Returns the beginning of the current row as UTF-8.
+    /// Returns up to `RAW_ROW_BYTES` from the beginning of the current row as UTF-8, for its dead letter.
     pub fn tape(&self) -> &[u8] {
         &self.raw_row
     }

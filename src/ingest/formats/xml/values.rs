@@ -51,7 +51,8 @@ pub struct ReferenceResolver {
 }
 
 impl ReferenceResolver {
-    /// Processes an event, and returns the character that it completes if it is a reference. Call it for every event.
+    /// Returns the character that an XML character or entity reference stands for. Returns `None` for other events and for the
+    /// first half of a surrogate pair. Call it for every event, so that unpaired surrogates are found.
     ///
     /// # Errors
     /// A reference is unknown, or a surrogate is unpaired.

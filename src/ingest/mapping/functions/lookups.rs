@@ -57,7 +57,8 @@ const CLEAR_NUMBERS: &[Parameter] = &[
     ),
 ];
 
-/// Compiles a call of `clear_numbers(value, name: false)`.
+/// Compiles a mapping script's call of `clear_numbers(value, name: false)`, which replaces personal numbers in free text with
+/// `***`, or removes them from a name.
 fn compile_clear_numbers(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let is_name = arguments.optional_literal("name", state)? == Some(Value::Boolean(true));
     let call = if is_name { numbers::strip_from_name } else { numbers::redact_text };
@@ -72,7 +73,8 @@ const FILLER: &[Parameter] = &[
     Parameter::optional("old", kind::BOOLEAN, "Whether the date may lie far back, such as a birth date. Must be a literal."),
 ];
 
-/// Compiles a call of `filler_date(value, old: false)`.
+/// Compiles a mapping script's call of `filler_date(value, old: false)`, which tests for a blank or dummy date such as
+/// 9999-12-31.
 fn compile_filler_date(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let is_old = arguments.optional_literal("old", state)? == Some(Value::Boolean(true));
     let call = if is_old { filler::is_dummy_old_date } else { filler::is_dummy_recent_date };
@@ -84,7 +86,8 @@ const CODE: &[Parameter] = &[
     Parameter::required("value", kind::ANY, "The source value: code, name or alias."),
 ];
 
-/// Compiles a call of `code!(list, value)`. The adapter's code tables take precedence over the hub's lists.
+/// Compiles a mapping script's call of `code!(list, value)`, which translates a source value to its canonical code. The
+/// adapter's code tables take precedence over the hub's lists. An unknown list is a compile error.
 fn compile_code(state: &TypeState, ctx: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let name = arguments.required_literal("list", state)?;
     let name = with_text(&name, str::to_owned).unwrap_or_default();
@@ -159,7 +162,8 @@ const DIVISION: &[Parameter] = &[
     Parameter::optional("foreign", kind::BOOLEAN, "Also accept codes of other provinces. Must be a literal."),
 ];
 
-/// Compiles a call of `division!(value, foreign: false)`.
+/// Compiles a mapping script's call of `division!(value, foreign: false)`, which normalizes an administrative division code to
+/// twelve digits.
 fn compile_division(state: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     let foreign = arguments.optional_literal("foreign", state)? == Some(Value::Boolean(true));
     let call = if foreign { division::normalise_anywhere } else { division::normalise };
@@ -171,7 +175,8 @@ const TOWNSHIP: &[Parameter] = &[
     Parameter::required("name", kind::ANY, "Name of the township, with or without its type suffix."),
 ];
 
-/// Compiles a call of `township!(county, name)`.
+/// Compiles a mapping script's call of `township!(county, name)`, which looks up a township's twelve-digit division code by its
+/// county and name.
 fn compile_township(_: &TypeState, _: &mut FunctionCompileContext, arguments: ArgumentList) -> Compiled {
     Ok(TownshipCall { county: arguments.required("county"), name: arguments.required("name") }.into())
 }

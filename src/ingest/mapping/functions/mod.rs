@@ -189,7 +189,7 @@ enum InfallibleFunction {
     Is(fn(&str) -> bool),
 }
 
-/// Iterates over all of the hub's own functions.
+/// Iterates over the functions that the hub adds to VRL for mapping scripts, such as `resident_id` and `cn_date`.
 fn hub_functions() -> impl Iterator<Item = HubFunction> {
     let unary = UNARY.iter().map(|one| HubFunction { name: one.name, usage: one.usage, form: FunctionForm::Unary(one.call) });
     let plain = PLAIN.iter().map(|&(name, usage, plain)| HubFunction { name, usage, form: FunctionForm::Plain(plain) });
@@ -213,7 +213,8 @@ pub(super) fn is_disabled(function: &str) -> bool {
     DISABLED_FUNCTIONS.contains(&function)
 }
 
-/// Returns the error code of a fallible hub function, or `None` for any other function.
+/// Returns the error code under which failures of one of the hub's own mapping functions are reported, or `None` for an
+/// infallible or standard VRL function.
 pub(super) fn code_of(function: &str) -> Option<Code> {
     match function {
         "code" => Some(codes::CODE_VALUE),
@@ -222,7 +223,7 @@ pub(super) fn code_of(function: &str) -> Option<Code> {
     }
 }
 
-/// Returns the name and description of every hub function, for the documentation.
+/// Returns the name and description of every function that the hub adds to VRL, sorted by name, for the documentation.
 pub fn catalogue() -> Vec<(&'static str, &'static str)> {
     let mut all: Vec<_> = hub_functions().map(|function| (function.name, function.usage)).collect();
     all.sort_unstable();

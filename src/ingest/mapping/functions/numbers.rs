@@ -20,12 +20,13 @@ const MOBILE_GROUPINGS: [&[usize]; 8] = [&[], &[3], &[7], &[3, 6], &[3, 7], &[3,
 /// Words after which seven or eight digits are a phone number without an area code. `***` is a number that was just redacted.
 const PHONE_KEYWORDS: [&str; 9] = ["电话", "联系方式", "座机", "传真", "回电", "致电", "拨打", "拨通", "***"];
 
-/// Replaces every personal number in the text with `***`.
+/// Replaces every resident ID number, bank account number and phone number in the text with `***`.
 pub(super) fn redact_text(text: &str) -> String {
     remove_numbers(text, false)
 }
 
-/// Removes numbers from a name. A name contains no amounts or codes, so mistyped numbers are removed too.
+/// Removes ID, account and phone numbers from a person's name, along with any brackets that contain such a number. A name
+/// contains no amounts or codes, so mistyped numbers are removed too.
 pub(super) fn strip_from_name(name: &str) -> String {
     if !name.contains(|c: char| is_digit(c) || spoken::is_numeral(c)) {
         return name.to_owned();
@@ -41,7 +42,8 @@ pub(super) fn strip_from_name(name: &str) -> String {
     remove_numbers(&(bare + rest), true)
 }
 
-/// Returns the start and end offsets of the first pair of brackets.
+/// Returns the byte offsets of the start and end of the first pair of round brackets, half-width or full-width, including the
+/// brackets.
 fn brackets(text: &str) -> Option<(usize, usize)> {
     let open = text.find(one_of("("))?;
     let (close, sign) = text[open..].match_indices(one_of(")")).next()?;
@@ -99,7 +101,8 @@ fn pop_if_one_of(text: &mut String, these: &'static str) -> bool {
     text.ends_with(one_of(these)) && text.pop().is_some()
 }
 
-/// Returns the length in bytes of the longest personal number at the start of `text`.
+/// Returns the length in bytes of the longest ID, account or phone number at the start of `text`, or `None` if none starts
+/// there. `before` is the preceding text, checked for words such as 电话. With `is_name`, any ten or more digits count.
 fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
     // The digits so far, and the digit offsets of the group separators.
     let (mut digits, mut cuts) = (String::new(), Vec::new());
@@ -179,8 +182,8 @@ fn is_date_based_code(digits: &str) -> bool {
     }
 }
 
-/// Returns whether grouped digits are an ID number, a disability certificate number or a bank card number. Sequences of dates
-/// or years are not.
+/// Returns whether digits written in groups are a resident ID number, a disability certificate number or a bank card number.
+/// Sequences of dates or years are not. `cuts` are the digit offsets of the separators.
 fn is_grouped(digits: &str, cuts: &[usize]) -> bool {
     let is_identity = match digits.len() {
         15 => cuts.first() == Some(&6) && cuts.last() == Some(&12) && has_month_and_day(digits, 8),
@@ -191,9 +194,9 @@ fn is_grouped(digits: &str, cuts: &[usize]) -> bool {
     is_identity || is_card(digits, cuts)
 }
 
-/// Returns whether grouped digits are a bank card number. Most cards begin with 62. Visa, Mastercard and older bank cards
-/// (95599…) need a valid check digit and their usual grouping. One in ten lists of amounts passes the check digit too, so
-/// round numbers are excluded.
+/// Returns whether digits with separators at the offsets `cuts` are a bank card number. Most cards begin with 62. Visa,
+/// Mastercard and older bank cards (95599…) need a valid check digit and their usual grouping. One in ten lists of amounts
+/// passes the check digit too, so round numbers are excluded.
 fn is_card(digits: &str, cuts: &[usize]) -> bool {
     let in_fours = matches!((cuts, digits.len()), ([4, 8, 12], 16..=19) | ([4, 8, 12, 16], 17..=19));
     let is_round = in_fours && digits.bytes().skip(3).step_by(4).all(|digit| digit == b'0');
@@ -201,7 +204,8 @@ fn is_card(digits: &str, cuts: &[usize]) -> bool {
     (digits.starts_with('6') && in_fours) || ((digits.starts_with("62") || is_other) && bank::card(digits).is_ok())
 }
 
-/// Returns whether the digits are a mobile number or a landline with an area code, with or without the country code.
+/// Returns whether the digits are a mobile number or a landline with an area code, with or without the country code. `cuts` are
+/// the digit offsets of the separators, and `has_plus` says that a `+` precedes the digits.
 fn is_telephone(digits: &str, cuts: &[usize], has_plus: bool) -> bool {
     ["", "0", "86", "860", "0086", "00860"].iter().any(|prefix| {
         let Some(number) = digits.strip_prefix(*prefix).filter(|number| (10..=11).contains(&number.len())) else { return false };
@@ -223,8 +227,8 @@ fn is_telephone(digits: &str, cuts: &[usize], has_plus: bool) -> bool {
     })
 }
 
-/// Returns whether the digits are a mobile or Jilin landline number with up to three extra digits, or a mobile number
-/// directly after an apartment number. These still identify a person.
+/// Returns whether the digits, with separators at the offsets `cuts`, are a mobile or Jilin landline number with up to three
+/// extra digits, or a mobile number directly after an apartment number. These still identify a person.
 ///
 /// Hebei division codes look the same, and redacting them is acceptable. Numbers that begin with a year or a Jilin division
 /// code must be kept.
@@ -243,12 +247,14 @@ fn is_long_telephone(digits: &str, cuts: &[usize]) -> bool {
     }
 }
 
-/// Returns whether the digits are a valid subscriber number, the part after the area code.
+/// Returns whether the digits can be the part of a landline number after the area code: seven or eight digits, not starting
+/// with 0. `cuts`, the digit offsets of the separators, may hold only 3 or 4.
 fn is_subscriber(digits: &str, cuts: &[usize]) -> bool {
     (7..=8).contains(&digits.len()) && !digits.starts_with('0') && matches!(cuts, [] | [3 | 4])
 }
 
-/// Returns whether the digits are a subscriber number without an area code, and not a date or two years as in `2016-2017年度`.
+/// Returns whether the digits, with separators at the offsets `cuts`, are a landline number without an area code, and not a
+/// date or two years as in `2016-2017年度`.
 fn is_local(digits: &str, cuts: &[usize]) -> bool {
     let is_year = |at: usize| matches!(digits.get(at..at + 2), Some("19" | "20"));
     let is_years = digits.len() == 8 && matches!(cuts, [4]) && is_year(0) && is_year(4);

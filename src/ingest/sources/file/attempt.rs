@@ -42,7 +42,7 @@ const CRASHES_WITHOUT_LIMIT: u32 = 10;
 /// Identifies this process. The process id alone does not, because it is the same after every restart of a container.
 static PROCESS: LazyLock<String> = LazyLock::new(|| format!("{}-{}", std::process::id(), clock::millis()));
 
-/// One object's attempt to decode one file, tracked by a marker record in the drop folder.
+/// One source object's attempt to decode one file, tracked by a hidden marker file in the drop folder.
 #[derive(Clone)]
 pub(super) struct Attempt {
     /// The drop folder, also for a file that is read from its archive.
@@ -59,7 +59,8 @@ impl Attempt {
         Self { folder, name: format!(".attempt-{}", &hash[..16]), crashes: 0 }
     }
 
-    /// Reads the record of an earlier attempt, if there is one.
+    /// Sets the crash count from the marker file of an earlier attempt to decode this file, if there is one. A marker left by
+    /// another process counts as one more crash.
     fn load(self) -> Self {
         let Ok((file, _)) = self.folder.open(&self.name) else { return self };
         let mut text = String::new();
@@ -68,7 +69,8 @@ impl Attempt {
         Self { crashes: previous.parse::<u32>().unwrap_or_default().saturating_add(u32::from(process != *PROCESS)), ..self }
     }
 
-    /// Writes the record. It needs no sync, because the page cache outlives the process.
+    /// Writes the hidden marker file that shows that this process is decoding the file. A failure is only logged. It needs no
+    /// sync, because the page cache outlives the process.
     fn record(&self) {
         // Remove first, so that a symlink planted by a sender is not followed.
         self.clear();
@@ -84,7 +86,7 @@ impl Attempt {
     }
 }
 
-/// Removes the record when the decoder returns or panics.
+/// Removes the attempt's marker file when the decoder returns or panics.
 struct AttemptGuard(Attempt);
 
 impl AttemptGuard {
@@ -100,8 +102,8 @@ impl Drop for AttemptGuard {
 }
 
 impl FileSource {
-    /// Reserves memory for a file and tests it if it is suspected of crashing the process. Returns `None` if the file may be
-    /// decoded, the rejected file if it crashes, and [`NextFile::Nothing`] if the hub is stopping.
+    /// Reserves memory for decoding a file and, if an earlier process died on it, first tries it in a child process. Returns
+    /// `None` if the file may be decoded, the rejected file if it crashes, and [`NextFile::Nothing`] if the hub is stopping.
     pub(super) async fn admit(&mut self, state: &FilePosition) -> Result<Option<NextFile>, Error> {
         let Some(stamp) = self.begin_attempt(&state.file, &state.digest).await? else { return Ok(None) };
         let needed = self.format.memory(stamp.written().0);
@@ -133,7 +135,8 @@ impl FileSource {
         Ok(Some(NextFile::Rejected(state)))
     }
 
-    /// Begins the attempt that `key` identifies, and returns the stamp of its file. Returns none if the file is gone.
+    /// Starts a decoding attempt on `file`, loading the crash count of earlier attempts with the same `key`, such as the file's
+    /// digest. Returns the file's stamp (identity, size and times), or `None` if it cannot be read.
     pub(super) async fn begin_attempt(&mut self, file: &str, key: &str) -> Result<Option<FileStamp>, Error> {
         let attempt = self.attempts_in.clone().map(|folder| Attempt::new(folder, &self.history.object, key));
         let (folder, file) = (self.folder.clone(), file.to_owned());
@@ -144,19 +147,20 @@ impl FileSource {
         Ok(stamp)
     }
 
-    /// Returns whether an earlier process died during the current attempt.
+    /// Returns whether an earlier hub process died while decoding the current file.
     pub(super) fn has_crashed(&self) -> bool {
         self.attempt.as_ref().is_some_and(|attempt| attempt.crashes > 0)
     }
 
-    /// Resets the count of crashes, because the file has produced a batch.
+    /// Resets the current file's count of decoder crashes, because the file has produced a batch.
     pub(super) fn reset_crash_count(&mut self) {
         if let Some(attempt) = &mut self.attempt {
             attempt.crashes = 0;
         }
     }
 
-    /// Runs a decoder on a file, with the current attempt on record.
+    /// Runs the blocking decoder `work` on `file` with the timeout `limit`. A marker file exists while it runs, so that the
+    /// next start can tell if the process died during decoding.
     pub(super) async fn decode<T: Send + 'static>(
         &mut self,
         file: &str,
@@ -181,8 +185,8 @@ impl FileSource {
         self.update_record(self.attempt.clone(), Attempt::clear).await
     }
 
-    /// Keeps a file that was rejected for crashing on record as a suspect. If it is submitted again, a child process tries it
-    /// first and its crash count restarts.
+    /// Leaves an attempt marker for a file that was rejected for crashing the process, and does nothing for other files. If the
+    /// file is submitted again, a child process tries it first and its crash count restarts.
     pub(super) async fn keep_as_suspect(&mut self, state: &FilePosition) -> Result<(), Error> {
         let folder = self.attempts_in.clone().filter(|_| state.faults.iter().any(|fault| fault.code == CRASHES));
         let attempt = folder.map(|folder| Attempt::new(folder, &self.history.object, &state.digest));

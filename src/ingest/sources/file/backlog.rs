@@ -10,7 +10,7 @@ use super::{
 };
 use crate::load::LoadConfig;
 
-/// A waiting file that belongs to another object.
+/// A waiting file that belongs to another source object.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct SiblingFile {
     order_key: FileOrderKey,
@@ -18,7 +18,8 @@ struct SiblingFile {
     object: String,
 }
 
-/// The other objects that share keys with this one, and their earliest waiting file.
+/// The other source objects whose files hold the same record keys as this object's, such as full files and deltas, and their
+/// earliest waiting file.
 #[derive(Default)]
 pub(super) struct SiblingObjects {
     pub objects: Vec<(String, LoadConfig, DropFolder)>,
@@ -32,7 +33,8 @@ pub(super) struct SiblingObjects {
 }
 
 impl SiblingObjects {
-    /// Adds the other objects' files to this object's SFTP fetch, because files still on the server cannot be seen waiting.
+    /// Adds the file patterns of the other source objects with the same record keys to this object's SFTP fetch. Their files
+    /// would otherwise stay on the server, where they cannot be seen when files are put in date order.
     pub fn add_to_fetch(&self, remote: &mut SftpFetcher) {
         remote.globs.extend(self.objects.iter().flat_map(|(_, _, folder)| folder.all_globs()));
         remote.loads.extend(self.objects.iter().map(|(_, loads, folder)| (folder.all_globs(), loads.clone())));
@@ -60,7 +62,8 @@ impl SiblingObjects {
 }
 
 impl FileSource {
-    /// Queues the files for reading: by date and kind if all names have a date, and then by name.
+    /// Replaces the queue of waiting files with `names`, sorted by name. For full loads and deltas whose names all have a date,
+    /// the order is by date first, with a day's full file before its deltas.
     pub(super) async fn queue_files(&mut self, mut names: Vec<String>) -> Result<(), Error> {
         name::sort(&mut names);
         if let Some(loads) = &self.loads
@@ -77,8 +80,9 @@ impl FileSource {
         Ok(())
     }
 
-    /// Returns whether `file` must yield to an earlier file of another object. It yields to the same file only once, so that
-    /// an unreadable or unsettled file blocks nothing.
+    /// Returns whether `file` must wait for an earlier file of another source object with the same record keys, and notes that
+    /// object for the poller. It waits for the same file only once, so that an unreadable or still changing file blocks
+    /// nothing.
     pub(super) async fn should_yield(&mut self, file: &str) -> Result<bool, Error> {
         let Some(key) = self.loads.as_ref().and_then(|loads| order_key(loads, file)) else { return Ok(false) };
         if self.siblings.earlier_than(&key).is_some() {

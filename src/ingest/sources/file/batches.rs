@@ -59,8 +59,8 @@ impl Source for FileSource {
         self.close_file();
     }
 
-    /// Makes later objects wait on the same errors as this object's later files: an unavailable source, but not a broken file
-    /// or a rejection by the server.
+    /// Returns `true` if the drop folder or server is unavailable, so that the adapter's later source objects must wait, as
+    /// this object's later files do. A broken file or a rejection by the server does not block them.
     fn blocks_later_objects(&self, error: &Error) -> bool {
         matches!(error, Error::Unreachable(_)) && !self.retries.all_skipped
     }
@@ -87,7 +87,8 @@ impl Source for FileSource {
 }
 
 impl FileSource {
-    /// Reads a batch from the open file, or else from the next file.
+    /// Reads up to `max` rows from the file that `position` points into, or else from the next waiting file. First archives any
+    /// files that `position` marks as finished.
     async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         if let Some(state) = FilePosition::decode(position) {
             // The process may have crashed between committing this position and archiving the files.
@@ -151,7 +152,8 @@ impl FileSource {
         self.decode(&file, VERIFY_TIMEOUT, move || reader::verify(&folder, &*format, state, stamp)).await
     }
 
-    /// Continues reading a file that this process or an earlier one had open.
+    /// Reads up to `max` more rows of a partly read file from `state`, reopening the file if this process no longer has it
+    /// open. If the file has changed or gone, the batch reports that instead.
     pub(super) async fn continue_file(&mut self, state: FilePosition, max: usize) -> Result<Batch, Error> {
         let (folder, file) = (self.folder.clone(), state.file.clone());
         let stamp = blocking(self.folder.path(), STEP_TIMEOUT, move || Ok(folder.stamp(&file).ok())).await?;
@@ -167,7 +169,8 @@ impl FileSource {
         }
     }
 
-    /// Reopens a file after the last committed row, if its content is unchanged.
+    /// Reopens a file after the last committed row. Returns `NextFile::Nothing` if the file has changed or gone or the hub is
+    /// stopping, and `NextFile::Rejected` if decoding it crashes the process.
     async fn reopen_file(&mut self, state: FilePosition) -> Result<NextFile, Error> {
         if let Some(outcome) = Box::pin(self.admit(&state)).await? {
             return Ok(outcome);
@@ -190,8 +193,8 @@ impl FileSource {
         Ok(batch)
     }
 
-    /// Returns the full load or delta that a file belongs to. A rejected file or one that disappeared before its end belongs
-    /// to none.
+    /// Returns the full load or delta that a file belongs to. Returns `None` if the source object has no `load` option, or the
+    /// file was rejected or disappeared before its end.
     pub(super) fn load_of_file(&self, state: &FilePosition) -> Option<Load> {
         let load = self.loads.as_ref()?.of_file(&state.file, &state.load_id(), name::date_in_name(&state.file));
         match state.stage {

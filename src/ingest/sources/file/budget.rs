@@ -19,8 +19,8 @@ static FREE: Semaphore = Semaphore::const_new(BUDGET as usize);
 pub(super) type Reservation = SemaphorePermit<'static>;
 
 impl FileSource {
-    /// Replaces the reservation of this source. A file that needs more than the budget gets all of it, and so is decoded alone.
-    /// Returns false if the hub stops during the wait.
+    /// Releases this source's share of the decoding memory budget, then waits to reserve `bytes` of it. A file that needs more
+    /// than the budget gets all of it, and so is decoded alone. Returns `false` if the hub stops during the wait.
     pub(super) async fn reserve(&mut self, bytes: u64) -> bool {
         self.close_file();
         if bytes == 0 {
@@ -31,7 +31,8 @@ impl FileSource {
         self.reservation.is_some()
     }
 
-    /// Closes a file that is held in memory, and returns its reservation. The next read opens it again at the stored position.
+    /// Closes the open file if it has memory reserved, and gives that memory back to the budget. The next read opens the file
+    /// again at the stored position.
     pub(super) fn close_file(&mut self) {
         if self.reservation.is_some() {
             self.open = None;
@@ -39,7 +40,7 @@ impl FileSource {
         }
     }
 
-    /// Returns the reservation once the last batch of its file is stored.
+    /// Gives the reserved memory back to the budget if no file is open any more. Called after a batch is stored.
     pub(super) fn release_if_read(&mut self) {
         if self.open.is_none() {
             self.reservation = None;

@@ -39,12 +39,14 @@ pub(super) const POLL: Duration = Duration::from_millis(500);
 
 static IS_SINGLE_RUN: AtomicBool = AtomicBool::new(false);
 
-/// Shortens the quiet period for a process that exits when its sources are read, because its caller waits for it.
+/// Shortens, for this whole process, the time that an uploaded file must stay unchanged to count as complete. For a one-off run
+/// that exits when its sources are read, because its caller waits for it.
 pub fn use_short_quiet_period() {
     IS_SINGLE_RUN.store(true, Ordering::Relaxed);
 }
 
-/// How long a file without a marker must stay unchanged to count as complete: by default 60 s, and 15 s in a single run.
+/// Returns how long a file without an `.ok` marker must stay unchanged to count as complete: 30 times `settle`, up to ten
+/// minutes, but at least `settle`. By default that is 60 s, and 15 s in a one-off run.
 pub(super) fn quiet_period(settle: Duration) -> Duration {
     let period = settle.saturating_mul(30).min(LONGEST_QUIET);
     settle.max(if IS_SINGLE_RUN.load(Ordering::Relaxed) { period / 4 } else { period })
@@ -67,7 +69,8 @@ pub(super) enum UploadOutcome {
 }
 
 impl FileSource {
-    /// Holds back the end of a full load whose file has no trailer or structure that proves it complete.
+    /// If `batch` ends a full load whose file has no trailer or structure that proves it complete, marks the file as
+    /// unconfirmed instead, so that the load deletes nothing yet. Other batches are unchanged.
     pub(super) fn defer_end(&self, mut batch: Batch) -> Batch {
         // The SFTP fetch has already waited for the upload to complete.
         if self.format.may_be_cut()
@@ -81,7 +84,9 @@ impl FileSource {
         batch
     }
 
-    /// Checks that an unconfirmed full file is complete, and returns the batch that ends or abandons its load.
+    /// Checks that a fully read file of a full load was completely uploaded, waiting only if the load would delete records.
+    /// Returns the batch that ends the load, abandons it if the file changed or disappeared, or keeps the position if still
+    /// undecided.
     pub(super) async fn confirm_end(&mut self, state: FilePosition) -> Result<Batch, Error> {
         let mut upload = UploadOutcome::Complete;
         if self.lacks_known_keys(&state).await? {
@@ -103,7 +108,8 @@ impl FileSource {
         })
     }
 
-    /// Returns whether a known key is missing from the file. If none is, the load deletes nothing and need not wait.
+    /// Returns whether any record key stored from earlier loads is missing from this full file. If none is, the load deletes
+    /// nothing and need not wait for the upload to be confirmed.
     async fn lacks_known_keys(&mut self, state: &FilePosition) -> Result<bool, Error> {
         let Some(load) = self.load_of_file(state) else { return Ok(false) };
         let keys = KeySet { system: self.history.system.as_str(), name: &load.keys };
@@ -111,7 +117,8 @@ impl FileSource {
         found.map_err(|error| database_error(&error))
     }
 
-    /// Waits until the file is complete, and checks that it still has the content that was read.
+    /// Waits until the file's upload is complete, and checks that it still has the content that was read. Returns `Undecided`
+    /// if the hub is stopping or a process still has the file open for writing.
     async fn check_unchanged(&mut self, state: &FilePosition) -> Result<UploadOutcome, Error> {
         let upload = self.await_complete(&state.file, quiet_period(self.folder.settle())).await?;
         if upload != UploadOutcome::Complete {
@@ -134,7 +141,8 @@ impl FileSource {
         Ok(upload.unwrap_or(UploadOutcome::Undecided))
     }
 
-    /// Waits until a file has its marker or has been unchanged for the quiet period, but no longer than `limit`.
+    /// Waits until a file has its `.ok` marker or has been unchanged for the quiet period. A file that is still unchanged after
+    /// `limit` also counts as complete. Returns early if it changes or disappears, or the hub stops.
     pub(super) async fn await_complete(&mut self, name: &str, limit: Duration) -> Result<UploadOutcome, Error> {
         let (quiet, started, mut first) = (quiet_period(self.folder.settle()), Instant::now(), None);
         loop {

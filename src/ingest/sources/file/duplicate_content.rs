@@ -30,7 +30,7 @@ pub(super) enum DuplicateVerdict {
     Ambiguous,
 }
 
-/// The facts on which duplicate detection decides about a file whose content was read before.
+/// The inputs from which duplicate detection decides about a file whose content was read before.
 #[derive(Debug, Default)]
 pub(super) struct DuplicateCase {
     pub file: NamedFile,
@@ -51,13 +51,15 @@ pub(super) struct DuplicateCase {
 }
 
 impl NamedFile {
-    /// Returns the sort key (date, is delta), if the name has a date.
+    /// Returns the sort key: the date in the file name, and whether the file is a delta, so that a day's full file sorts first.
+    /// Returns `None` if the name has no date.
     fn order_key(&self) -> Option<(String, bool)> {
         Some((name::date_in_name(&self.name)?, !self.is_full))
     }
 
-    /// Returns how `other` sorts relative to this file, or `None` if that is unknown. A future date is ignored as a typo,
-    /// because it would make all other files stale.
+    /// Returns whether `other` is older (`Less`) or newer than this file, judging by the dates and counters in their names.
+    /// Returns `None` if a name has no date, or a newer `other` is dated after `today`: such a typo would make all other files
+    /// stale.
     fn order_of(&self, other: &Self, today: &str) -> Option<Ordering> {
         let within_day = name::compare_counters(&other.name, &self.name);
         let (key, other) = (self.order_key()?, other.order_key()?);
@@ -66,7 +68,8 @@ impl NamedFile {
 }
 
 impl DuplicateCase {
-    /// Decides whether the file is a change, a duplicate, a stale duplicate or ambiguous.
+    /// Decides from file names and dates whether a file whose content was read before is a real change, a duplicate, a stale
+    /// duplicate or ambiguous.
     pub fn verdict(&self) -> DuplicateVerdict {
         let (file, by_day) = (&self.file, name::compare_dates(&self.file.name, &self.last));
         // The name supplies the rows' timestamp, so reading them out of order overwrites nothing.
@@ -104,15 +107,16 @@ impl DuplicateCase {
         (!is_numbered || number == name::short_numbers(&other.name)) && name::is_same_series(&self.file.name, &other.name)
     }
 
-    /// Returns whether this file's series is the only source of keys. Otherwise its full load would delete the keys of
-    /// another county or of a delta, which may still arrive.
+    /// Returns whether all current records come from this file's series (the same export on different dates). Otherwise its
+    /// full load would delete the records of another county or of a delta, which may still arrive.
     fn is_only_series(&self) -> bool {
         let is_current = |other: &&NamedFile| name::compare_dates(&other.name, &self.last).is_some_and(Ordering::is_ge);
         !self.has_deltas && self.since.iter().chain(&self.earlier).filter(is_current).all(|other| self.is_in_same_series(other))
     }
 }
 
-/// Builds the error that asks an operator to decide about an ambiguous duplicate.
+/// Builds the error that asks an operator whether a file that repeats earlier content is new data or a copy. `system` is used
+/// in the suggested command.
 pub(super) fn ambiguous_duplicate_error(system: &str) -> Fault {
     let hint = format!(
         "if it is new data, run `civilhub adapter reread {system} --file <its name>`. If it is a copy, discard this \

@@ -69,14 +69,14 @@ impl FileStamp {
         Duration::from_millis(u64::try_from(clock::millis_of(clock::system_now()).saturating_sub(written)).unwrap_or_default())
     }
 
-    /// Formats the stamp as a string for storing in the position.
+    /// Formats the stamp (device, inode, size, mtime and ctime) as a string for storing in the source's read position.
     pub fn text(&self) -> String {
         let Self { device, inode, size, modified, changed } = self;
         format!("{device}-{inode}-{size}-{}.{}-{}.{}", modified.0, modified.1, changed.0, changed.1)
     }
 }
 
-/// A drop folder as seen by one object: its path, the object's globs and the results of the last scan.
+/// A drop folder as seen by one source object: its path, the object's file patterns and the results of the last scan.
 #[derive(Clone)]
 pub struct DropFolder {
     path: PathBuf,
@@ -127,21 +127,22 @@ impl DropFolder {
         self.settle
     }
 
-    /// Returns how long a file from the last scan has been unchanged. Uses its mtime, or the observed time if the share's
-    /// clock is ahead.
+    /// Returns how long a file from the last scan has been unchanged, by its mtime or, if the share's clock is ahead, by the
+    /// time observed. Returns `Duration::MAX` for a file that the scan did not see.
     pub(super) fn unchanged_for(&self, name: &str) -> Duration {
         let Some(ScannedFile { stamp, since, .. }) = self.scanned.get(name) else { return Duration::MAX };
         since.elapsed().max(stamp.age())
     }
 
-    /// Returns whether the sender has declared a file complete. A marker that is older than the file belongs to an earlier
-    /// upload.
+    /// Returns whether the sender has declared a file complete by creating `<name>.ok`. A marker that is older than the file
+    /// belongs to an earlier upload.
     pub(super) fn has_marker(&self, name: &str) -> bool {
         self.stamp(&format!("{name}{MARKER}"))
             .is_ok_and(|marker| self.stamp(name).is_ok_and(|file| marker.modified >= file.modified))
     }
 
-    /// Returns the object's globs plus the globs of their sidecar files.
+    /// Returns the file patterns that this source object reads, plus the patterns of their sidecar files, such as `*.fpt` for
+    /// `*.dbf`.
     pub fn all_globs(&self) -> Vec<String> {
         let with = |extension: &str| -> Vec<String> {
             self.globs
@@ -152,18 +153,21 @@ impl DropFolder {
         [self.globs.clone(), self.sidecar_extension.map(with).unwrap_or_default()].concat()
     }
 
-    /// Makes this folder count the files that match neither its own globs nor `others`.
+    /// Makes scans of this folder count the files that match none of `others`, the file patterns of the system's source
+    /// objects, and so are never read.
     pub fn count_unmatched(&mut self, others: Vec<String>) {
         self.others = Some(others);
     }
 
-    /// Returns the stamp of a regular file directly in the folder.
+    /// Returns the stamp (device, inode, size and times) of a regular file directly in the folder. Fails for a symlink, a
+    /// directory or a name with a path.
     pub fn stamp(&self, name: &str) -> io::Result<FileStamp> {
         let metadata = fs::symlink_metadata(self.checked_path(name)?)?;
         if metadata.is_file() { Ok(FileStamp::of(&metadata)) } else { Err(io::Error::from(io::ErrorKind::InvalidInput)) }
     }
 
-    /// Like [`Self::stamp`], but returns `None` if the file is missing or not a regular file.
+    /// Returns a file's stamp (device, inode, size and times), or `None` if it is missing or not a regular file. Other I/O
+    /// errors are passed on.
     pub fn stamp_if_there(&self, name: &str) -> io::Result<Option<FileStamp>> {
         match self.stamp(name) {
             Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::InvalidInput) => Ok(None),
@@ -171,8 +175,8 @@ impl DropFolder {
         }
     }
 
-    /// Opens a regular file directly in the folder. Fails if it was replaced, for example by a symlink, between the check and
-    /// the open.
+    /// Opens a regular file directly in the folder and returns it with its stamp. Fails if it was replaced, for example by a
+    /// symlink, between the check and the open.
     pub fn open(&self, name: &str) -> io::Result<(File, FileStamp)> {
         let checked = self.stamp(name)?;
         let file = File::open(self.checked_path(name)?)?;
@@ -180,13 +184,15 @@ impl DropFolder {
         if opened == checked { Ok((file, opened)) } else { Err(io::Error::from(io::ErrorKind::InvalidInput)) }
     }
 
-    /// Like [`DropFolder::open`], but the returned input can also open sidecar files.
+    /// Opens a file as decoder input and returns it with its stamp. It is checked like in [`DropFolder::open`], but can also
+    /// open its sidecar files.
     pub fn input(&self, name: &str) -> io::Result<(FolderFile, FileStamp)> {
         let (file, stamp) = self.open(name)?;
         Ok((FolderFile::new(file, self.checked_path(name)?), stamp))
     }
 
-    /// Returns whether a file and its sidecar are unchanged since the last scan.
+    /// Returns whether the file `name`, whose current metadata is `stamp`, and its sidecar are unchanged since the last scan.
+    /// Returns `false` if that scan did not see it.
     pub fn is_unchanged_since_scan(&self, name: &str, stamp: &FileStamp) -> bool {
         self.scanned.get(name).is_some_and(|scanned| {
             let same =
@@ -200,8 +206,8 @@ impl DropFolder {
         self.scanned.get(name)?.sidecar.as_ref().map(|(_, stamp)| stamp.written())
     }
 
-    /// Returns an identifier made of the path and the last scanned stamp, without disk access. It distinguishes files that
-    /// had the same name.
+    /// Returns a string that identifies this version of the file `name`: its path and its metadata at the last scan. It needs
+    /// no disk access, and distinguishes files that had the same name.
     pub fn file_identity(&self, name: &str) -> String {
         let stamp = self.scanned.get(name).map(|scanned| scanned.stamp.text()).unwrap_or_default();
         format!("{}/{name}/{stamp}", self.path.display())
@@ -238,7 +244,8 @@ pub fn digest(file: &mut File) -> io::Result<String> {
     }
 }
 
-/// Returns the stamp and content digest of a file, including its sidecar. Fails if the file changes meanwhile.
+/// Returns a file's stamp (identity, size and times) and a SHA-256 digest of its content and its sidecar's content. Fails if
+/// the file changes meanwhile.
 pub fn stamp_and_digest(folder: &DropFolder, name: &str) -> io::Result<(FileStamp, String)> {
     let (mut file, stamp) = folder.open(name)?;
     let mut digest = self::digest(&mut file)?;
@@ -258,7 +265,8 @@ pub fn original_name(file: &Path) -> String {
     }
 }
 
-/// Returns the content hash in a digest made by `FileHistory::digest`.
+/// Returns the content hash within a file digest made by `FileHistory::digest`: the part after the `/`, or the whole digest if
+/// it has none.
 pub fn content_of(digest: &str) -> &str {
     digest.split_once('/').map_or(digest, |(_, content)| content)
 }

@@ -62,7 +62,8 @@ impl ArchiveWatcher {
         Ok(restored)
     }
 
-    /// Registers a file that grew while no hub was running.
+    /// Adds an archived file that grew while no hub was running, so that the next `restore_changed` moves it back to the drop
+    /// folder.
     pub fn add_grown(&mut self, file: PathBuf) {
         self.add(MovedFile { file, as_read: SizeAndMtime::default(), sidecar: None });
     }

@@ -25,12 +25,14 @@ fn intended_marker(digest: &str) -> String {
 }
 
 impl FileRecord {
-    /// Returns the latest name of this content: the name under which it was read, or that of a later repeat.
+    /// Returns the latest file name under which this content arrived: the name that it was read under, or that of a later
+    /// duplicate.
     fn name(&self) -> &str {
         if self.is_before(&self.file, &self.repeated) { &self.repeated } else { &self.file }
     }
 
-    /// Returns whether `later` is in the same series as this file and has a later date than `earlier`.
+    /// Returns whether the file name `later` has a later date than the name `earlier`, and is in this file's series (the same
+    /// export on different dates).
     fn is_before(&self, earlier: &str, later: &str) -> bool {
         name::compare_dates(later, earlier) == Some(Ordering::Greater) && name::is_same_series(later, &self.file)
     }
@@ -44,8 +46,8 @@ impl FileRecord {
 }
 
 impl FileHistory {
-    /// Finds the earlier read that a file may repeat. If file names are significant, it must have the same date and division.
-    /// For a full file, any read of the same content in its series matches.
+    /// Finds the earlier read that a file may repeat, or `None` if its content is new. If the mapping script reads file names,
+    /// that read must have the same date and division. For a full file, any read of the same content in its series matches.
     pub(super) async fn previous_read(&self, file: &str, digest: &str) -> Result<Option<FileRecord>, Error> {
         let (recorded, content) = (self.find_record(digest).await?, content_of(digest));
         if recorded.is_some() || digest == content || !self.named(&self.object, file).is_full {
@@ -55,8 +57,8 @@ impl FileHistory {
         Ok(latest.into_iter().find(|record| content_of(&record.digest) == content && name::is_same_series(file, &record.file)))
     }
 
-    /// Decides whether a file in the drop folder is a change or a duplicate. The files in `before` are read ahead of it and
-    /// are not recorded yet.
+    /// Decides whether a file in the drop folder is a change or a duplicate, and returns the repeat count to read it under.
+    /// `before` names the files that are read ahead of it but are not in the file history yet.
     pub(super) async fn check_duplicate(&self, file: &str, digest: &str, before: &[String]) -> Result<DuplicateCheck, Error> {
         let Some(last) = self.previous_read(file, digest).await? else {
             return Ok(DuplicateCheck { verdict: DuplicateVerdict::Change, repeat: 0 });
@@ -70,8 +72,8 @@ impl FileHistory {
         Ok(DuplicateCheck { verdict: if is_intended { DuplicateVerdict::Change } else { verdict }, repeat })
     }
 
-    /// Collects the facts for duplicate detection: the file, the `last` read of its content, and the files read before and
-    /// since.
+    /// Collects the inputs for duplicate detection: the file, the `last` read of its content, and the other files read before
+    /// and since. `before` names files that are read ahead of it but are not in the file history yet.
     pub(super) async fn build_case(
         &self,
         file: &str,
@@ -111,7 +113,8 @@ impl FileHistory {
         NamedFile { name: file.to_owned(), is_full }
     }
 
-    /// Records that a series is still unchanged, if a duplicate file's name has a later date that is not in the future.
+    /// Stores the name of the duplicate `file` with the earlier read of the same `content` hash, to show that the data was
+    /// still unchanged on that date. Does so only if the name has a later date that is not in the future.
     pub(super) async fn record_repeat(&self, file: &str, content: &str) -> Result<(), Error> {
         let digest = self.digest(file, content).await?;
         let Some(last) = self.previous_read(file, &digest).await? else { return Ok(()) };
@@ -124,8 +127,8 @@ impl FileHistory {
         Ok(())
     }
 
-    /// Records that an operator has declared a suspected duplicate to be a change. The record uses a synthetic digest and
-    /// applies to one delivery.
+    /// Stores in the file history that an operator has declared an ambiguous duplicate to be new data, so that it is read. The
+    /// entry uses a synthetic digest and applies to one delivery. Does nothing if the file is not ambiguous.
     pub(super) async fn mark_as_intended(&self, file: &str, state: &FilePosition) -> Result<(), Error> {
         let digest = self.digest(file, state.content()).await?;
         let DuplicateCheck { verdict: DuplicateVerdict::Ambiguous, repeat: turn } =

@@ -79,7 +79,7 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum blocking threads per drop folder. Normal operation needs fewer.
 const THREADS: usize = 4;
 
-/// The source that reads one object's files from a drop folder.
+/// The source that reads the files of one source object (a file pattern of an adapter) from a drop folder.
 struct FileSource {
     folder: DropFolder,
     history: FileHistory,
@@ -130,7 +130,8 @@ enum NextFile {
     Open(OpenFile),
 }
 
-/// Runs blocking disk work outside the async threads, with a timeout.
+/// Runs blocking disk `work` on the limited threads of the drop folder `folder`. An I/O error, or exceeding the timeout
+/// `limit`, gives `Error::Unreachable`.
 async fn blocking<T: Send + 'static>(
     folder: &Path,
     limit: Duration,
@@ -139,7 +140,8 @@ async fn blocking<T: Send + 'static>(
     flatten_result(threads::run(folder, THREADS, limit, work).await, limit)
 }
 
-/// Like [`blocking`], for work on the content of the file that [`DropFolder::file_identity`] identifies.
+/// Runs blocking `work` that reads one file's content, with the same timeout and errors as [`blocking`]. `file` is that file's
+/// [`DropFolder::file_identity`].
 async fn blocking_on_file<T: Send + 'static>(
     folder: &Path,
     file: String,

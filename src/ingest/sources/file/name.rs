@@ -7,8 +7,8 @@ use std::{cmp::Ordering, collections::BTreeSet};
 
 use crate::load::LoadConfig;
 
-/// Returns the numbers in `name` if they give another date or division than `first`, the first name of the same content.
-/// Returns `None` for a mere copy.
+/// Returns the dates and division codes in the file name `name`, joined by spaces, if they differ from those in `first`, the
+/// first name of the same content. Returns `None` for a mere copy.
 pub(super) fn distinguishing_numbers(name: &str, first: &str) -> Option<String> {
     let (mut numbers, first) = (long_numbers(name), long_numbers(first));
     if !first.is_empty() {
@@ -29,7 +29,8 @@ pub(super) fn compare_dates(name: &str, other: &str) -> Option<Ordering> {
     Some(date_in_name(name)?.cmp(&date_in_name(other)?))
 }
 
-/// Re-sorts names from byte order into counter order, unless one of them has an alphanumeric [code](has_code).
+/// Re-sorts file names from byte order so that their numbers sort by value, with `d_9` before `d_10`. Leaves the order
+/// unchanged if any name has an alphanumeric [code](has_code).
 pub(super) fn sort(names: &mut [String]) {
     if !names.iter().any(|name| has_code(name)) {
         let counted: BTreeSet<String> = names.iter().flat_map(|name| counter_prefixes(name)).collect();
@@ -37,7 +38,7 @@ pub(super) fn sort(names: &mut [String]) {
     }
 }
 
-/// Compares two names in counter order, ignoring their extensions.
+/// Compares two file names so that their numbers sort by value, with `d_9` before `d_10`. Extensions are ignored.
 pub(super) fn compare_counters(name: &str, other: &str) -> Ordering {
     if has_code(name) || has_code(other) {
         return stem(name).cmp(stem(other));
@@ -52,12 +53,12 @@ fn has_code(name: &str) -> bool {
     stem(name).as_bytes().windows(2).any(|pair| pair[0].is_ascii_digit() && pair[1].is_ascii_alphabetic())
 }
 
-/// Returns the prefix before each number that is above 24 and has at most three digits. Such a number must be a counter and
-/// not a time of day.
+/// Returns the part of a file name before each number that is above 24 and has at most three digits. Such a number must be a
+/// counter and not a time of day.
 ///
-/// A counter passes these numbers on its way from `11` to `1030`. Without them the two are times of day, and `1030` is
-/// earlier. The evidence applies only to names with the same prefix, and its file is read after those that look like hours.
-/// The remaining files therefore keep their order at the next scan.
+/// A counter passes these numbers on its way from `11` to `1030`. Without them, `11` and `1030` are times of day, and `1030` is
+/// earlier. The evidence applies only to names with the same prefix, and its file is read after those that look like hours. The
+/// remaining files therefore keep their order at the next scan.
 fn counter_prefixes(name: &str) -> Vec<String> {
     let (mut found, mut prefix) = (Vec::new(), String::new());
     for part in stem(name).split_inclusive(|c: char| !c.is_ascii_digit()) {
@@ -100,7 +101,8 @@ pub(super) fn is_same_series(name: &str, other: &str) -> bool {
         .all(|(part, other)| part.starts_with(other.as_str()) || other.starts_with(part.as_str()))
 }
 
-/// Returns the series key of a name: its letters, and its division codes of the province.
+/// Returns the parts of a file name that identify its series (the same export on different dates): its letters in lowercase,
+/// and its division codes of this province, which start with 22.
 pub(super) fn series_key(name: &str) -> [String; 2] {
     let words: String = stem(name).to_lowercase().chars().filter(|c| c.is_alphabetic()).collect();
     let divisions: String = long_numbers(name).into_iter().filter(|number| number.starts_with("22")).collect();
@@ -140,7 +142,8 @@ fn long_numbers(name: &str) -> Vec<String> {
 /// The sort key of a file: its date, and whether it is a delta.
 pub(super) type FileOrderKey = (String, bool);
 
-/// Returns the sort key of a file, or `None` if its name has no date.
+/// Returns the sort key of a file: the date in its name, and whether it is a delta, so that a day's full file sorts first.
+/// Returns `None` if the name has no date.
 pub(super) fn order_key(loads: &LoadConfig, file: &str) -> Option<FileOrderKey> {
     Some((date_in_name(file)?, !loads.is_full(file)))
 }

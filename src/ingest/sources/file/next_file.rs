@@ -17,7 +17,8 @@ use super::{
 use formats::{glob, resource_exhaustion, sidecar};
 
 impl FileSource {
-    /// Returns the next file, hashed and verified. Fetches from the SFTP server when the drop folder has nothing left.
+    /// Returns the next file to read, hashed and verified, or `NextFile::Nothing` if none is ready. Scans the drop folder when
+    /// the queue is empty, and fetches from the SFTP server when the folder has nothing left.
     pub(super) async fn pick_next_file(&mut self) -> Result<NextFile, Error> {
         loop {
             if let Some(picked) = self.next_waiting(&[]).await? {
@@ -45,8 +46,9 @@ impl FileSource {
         }
     }
 
-    /// Opens the first queued file that this object has not read, archiving duplicates on the way. Stops at a file with the
-    /// same content as one in `batch`, which is not recorded yet.
+    /// Opens the first queued file that this source object has not read, archiving duplicates on the way. `batch` holds the
+    /// files already in the current batch. Returns `None` if the queue is empty, or if the next file repeats one of those or is
+    /// rejected and so needs its own batch.
     pub(super) async fn next_waiting(&mut self, batch: &[FilePosition]) -> Result<Option<NextFile>, Error> {
         while let Some(name) = self.waiting.pop_front() {
             self.retries.current = batch.is_empty().then(|| name.clone());
@@ -105,7 +107,9 @@ impl FileSource {
         Ok(None)
     }
 
-    /// Opens a file that is a change, rejects an ambiguous one, and archives a duplicate.
+    /// Runs duplicate detection on a file. Opens it if it is new data, and rejects it if that is ambiguous. A duplicate gives
+    /// `NextFile::Nothing` and is archived, unless another source object still needs it. `batch` holds the files already in the
+    /// current batch.
     async fn open_or_skip(&mut self, state: FilePosition, stamp: FileStamp, batch: &[FilePosition]) -> Result<NextFile, Error> {
         let before: Vec<String> = batch.iter().map(|read| read.file.clone()).collect();
         let DuplicateCheck { verdict, repeat: turn } =
@@ -126,7 +130,8 @@ impl FileSource {
         self.verify(FilePosition { turn, ..state }, stamp).await
     }
 
-    /// Archives a duplicate file and records the repeat for all objects that read it.
+    /// Moves a duplicate file to the archive unread and counts it. If no other file of its series was read since the original,
+    /// also stores its name in the history of every source object that reads it.
     async fn archive_duplicate(
         &mut self,
         state: &FilePosition,
@@ -145,13 +150,15 @@ impl FileSource {
         self.history.count_duplicate(state.content()).await.map_err(|error| database_error(&error))
     }
 
-    /// Returns the file histories of this object and of the other objects that read the file.
+    /// Returns the histories of read files for this source object and for each other object whose patterns match the file
+    /// `name`.
     pub(super) fn histories_for(&self, name: &str) -> Vec<FileHistory> {
         let others = self.others.iter().filter(|(_, globs)| globs.iter().any(|glob| glob::matches(glob, name)));
         std::iter::once(&self.history).chain(others.map(|(history, _)| history)).cloned().collect()
     }
 
-    /// Returns whether another object of the system still has to read the file.
+    /// Returns whether another source object of the system still has to read the file `name`, whose content hash is `content`.
+    /// The file must then stay in the drop folder.
     pub(super) async fn is_needed_by_others(&mut self, name: &str, content: &str) -> Result<bool, Error> {
         for (history, globs) in &self.others {
             let reads = |file: &str| globs.iter().any(|glob| glob::matches(glob, file));
@@ -197,8 +204,8 @@ impl FileSource {
         Ok(())
     }
 
-    /// Registers the archived files that were written after archiving and now have unknown content. The files of a copied
-    /// archive have new times but known content.
+    /// Finds archived files that were written to while no hub was running and now have unknown content, and marks them to be
+    /// moved back to the drop folder. The files of a copied archive have new times but known content, and stay.
     async fn find_grown(&mut self) -> Result<(), Error> {
         let (archive, globs) = (self.folder.child_folder(DONE), self.folder.globs());
         let (path, extension) = (archive.path().to_owned(), self.format.companion());
@@ -225,7 +232,8 @@ impl FileSource {
         Ok(())
     }
 
-    /// Scans the folder and returns the ready files by name. If there are none, waits once for files that are settling.
+    /// Scans the drop folder and returns the names of the files that are ready to read. If there are none but some have changed
+    /// too recently, waits and scans once more.
     async fn ready_names(&mut self) -> Result<Vec<String>, Error> {
         for last in [false, true] {
             let mut folder = self.folder.clone();

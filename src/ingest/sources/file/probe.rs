@@ -19,8 +19,8 @@ const READY: &[u8] = b"ready\n";
 /// `SIGHUP`, `SIGINT` and `SIGTERM`, with which a service manager stops all processes of the hub.
 const STOP_SIGNALS: [i32; 3] = [1, 2, 15];
 
-/// Returns whether the file kills two child processes in a row. A single crash may be caused by an unrelated resource
-/// shortage.
+/// Returns whether decoding `file` with the format `options` kills two child processes in a row. A single crash may be caused
+/// by an unrelated resource shortage. A timeout, or a child that cannot start, gives `false`.
 pub(super) async fn crashes(options: &toml::Table, file: &Path) -> bool {
     for _ in 0..2 {
         if !matches!(tokio::time::timeout(VERIFY_TIMEOUT, Box::pin(kills_child(options, file))).await, Ok(Ok(true))) {
@@ -47,7 +47,8 @@ async fn kills_child(options: &toml::Table, file: &Path) -> io::Result<bool> {
     Ok(output.stdout == READY && output.status.signal().is_some_and(|signal| !STOP_SIGNALS.contains(&signal)))
 }
 
-/// The child's side: decodes the file that `request` names and discards its rows.
+/// Runs in the child process that tests a file for decoder crashes: reads the file's path and format options as JSON from
+/// `request`, writes `READY` to `output`, then decodes the file and discards its rows.
 ///
 /// # Errors
 /// The request is invalid, or the file cannot be opened.

@@ -14,7 +14,8 @@ use errors::Fault;
 use formats::{Format, RowReader, resource_exhaustion};
 use mapping::Row;
 
-/// Verifies a whole file and opens it at its first row, provided that it still has this stamp.
+/// Verifies a whole file and opens it at its first row, or returns it as rejected with its errors. Returns `NextFile::Nothing`
+/// if its metadata no longer matches `stamp`.
 pub(super) fn verify(folder: &DropFolder, format: &dyn Format, state: FilePosition, stamp: FileStamp) -> io::Result<NextFile> {
     let (mut file, opened) = folder.input(&state.file)?;
     if opened != stamp {
@@ -34,7 +35,8 @@ pub(super) fn verify(folder: &DropFolder, format: &dyn Format, state: FilePositi
     }
 }
 
-/// Reopens the file of `state` and skips the rows that were already published.
+/// Reopens the file of `state` and skips the rows that were already published. Fails with `InvalidData` if its content has
+/// changed.
 pub fn resume(folder: &DropFolder, format: &dyn Format, state: FilePosition) -> io::Result<OpenFile> {
     let (stamp, digest) = stamp_and_digest(folder, &state.file)?;
     if digest != state.content() {
@@ -68,8 +70,8 @@ fn member(rows: &dyn RowReader) -> u32 {
     rows.member().map_or(0, |(number, _)| number)
 }
 
-/// Appends rows to `batch` until it has `max` rows or 16 MiB, and at least one row. Also returns the open file unless it has
-/// ended.
+/// Appends rows of the open file to `batch`, at least one, until it has `max` rows or 16 MiB. `object` names the source object.
+/// Returns the batch, and the open file unless it has ended or changed.
 pub fn fill(
     folder: &DropFolder,
     object: &str,
@@ -140,7 +142,8 @@ fn bad_row(object: &str, open: &OpenFile, bad: formats::BadRow) -> BadRow {
     }
 }
 
-/// Builds the batch for a file that is rejected whole: one bad row. The content stays in the quarantined file.
+/// Builds the batch for a file of the source object `object` that is rejected whole: one bad row with the file's errors. The
+/// content stays in the quarantined file.
 pub fn rejected_file_batch(object: &str, mut state: FilePosition) -> Batch {
     state.faults = state.faults.into_iter().map(|fault| fault.in_file(&state.file)).collect();
     let bad = BadRow {

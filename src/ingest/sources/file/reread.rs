@@ -74,7 +74,7 @@ impl FileRereader {
         Self { files, inbox, settle, scope: scope.clone(), remaining: None, latest_excluded_at: 0, current: None }
     }
 
-    /// Returns the next file after `cursor`.
+    /// Returns the next archived or quarantined file to reread after the one in `cursor`, or `None` if none remain.
     fn next(&mut self, cursor: &RereadCursor) -> Option<ArchivedFile> {
         let remaining = self.remaining.as_mut()?;
         let is_done = |entry: &ArchivedFile| cursor.file.as_ref().is_some_and(|done| entry <= done);
@@ -127,8 +127,8 @@ impl FileRereader {
         Ok(entries)
     }
 
-    /// Corrects the read time of a file by its content digest. Once `retention.files` has removed the first file of a name, a
-    /// later file is archived under that name.
+    /// Moves the read time of the archived file `entry` forward to when its content was read, looked up by digest. Its name is
+    /// not enough: once `retention.files` has removed the first file of a name, a later file is archived under that name.
     async fn date_by_content(&mut self, entry: &mut ArchivedFile, read_times: &ReadTimes) -> Result<(), Error> {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);
@@ -148,7 +148,8 @@ impl FileRereader {
         Ok(reads.iter().filter(|read| !is_reread(read)).map(|read| read.at).max().unwrap_or_default())
     }
 
-    /// Reads a batch from the open file, or else from the next file.
+    /// Rereads up to `max` rows from the archived file that `position` points into, or else from the next archived or
+    /// quarantined file. Lists those files on the first call.
     async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut cursor: RereadCursor = serde_json::from_value(position.0.clone()).unwrap_or_default();
         if self.remaining.is_none() {
@@ -181,7 +182,8 @@ impl FileRereader {
         Ok(Batch { next: cursor.position(), ..Batch::default() })
     }
 
-    /// Waits for a file's name to become free in the drop folder.
+    /// Handles an archived file that cannot be moved back because its name is taken in the drop folder. The first call returns
+    /// a position with a deadline, and later calls fail with `Error::AwaitsPoll`.
     ///
     /// The position is stored first. Otherwise a rejected file that was moved back would take the name again on each attempt.
     /// After the deadline the file is skipped and reported, so that a file stuck in the drop folder cannot block this and all
@@ -203,7 +205,7 @@ impl FileRereader {
         }
     }
 
-    /// Points the file source at the folder that contains `entry`.
+    /// Points the file source at the archive or quarantine subfolder that contains `entry`, and returns that folder.
     fn switch_folder(&mut self, entry: &ArchivedFile) -> DropFolder {
         let folder = DropFolder::new(self.inbox.join(&entry.folder), self.files.folder.globs().to_vec(), Duration::ZERO);
         self.files.folder = folder.with_sidecar(self.files.format.companion());
@@ -305,7 +307,8 @@ impl Source for FileRereader {
         Ok(())
     }
 
-    /// Returns the start position. Files are filtered by time when they are listed.
+    /// Returns the start of the reread for any `since` value, because archived files are instead filtered by time when they are
+    /// listed.
     fn since(&self, _: &str, _: &Position) -> Option<Position> {
         Some(Position::default())
     }

@@ -19,13 +19,14 @@ pub(super) struct FileRetries {
 }
 
 impl FileRetries {
-    /// Records a failure of the current file. Returns whether later files may continue without it, which is the case from its
-    /// second disk error.
+    /// Notes that reading the current file failed with `error`. Returns whether later files may continue without it, which is
+    /// the case from its second disk error.
     pub fn should_skip(&mut self, error: &Error) -> bool {
         self.current.take().is_some_and(|file| is_folder_error(error) && !self.failed.insert(file))
     }
 
-    /// Clears a file's failure after it has yielded rows.
+    /// Forgets an earlier disk error of `file` once it has yielded rows, so that its next error is retried instead of causing
+    /// it to be skipped.
     pub fn forget(&mut self, file: &str) {
         self.failed.remove(file);
     }
@@ -46,8 +47,8 @@ pub(super) fn is_folder_error(error: &Error) -> bool {
 }
 
 impl FileSource {
-    /// Handles the result of an operation on the file in the position, with which every read starts. Returns `None` instead
-    /// of an error if the file has failed twice in a working folder.
+    /// Passes on `found`, the result of an operation on `file`, but returns `Ok(None)` if it is that file's second disk error
+    /// while the folder can be listed. This keeps a broken file in the stored position from failing every read.
     pub(super) async fn skip_if_broken<T>(&mut self, file: &str, found: Result<T, Error>) -> Result<Option<T>, Error> {
         if found.as_ref().is_err_and(is_folder_error) {
             let folder = self.folder.clone();

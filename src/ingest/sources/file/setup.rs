@@ -26,10 +26,11 @@ use formats::{
 };
 use model::event::System;
 
-/// Creates the file sources of one system.
+/// Creates the file sources of one system, one per source object (file pattern).
 ///
-/// The source options are `settle` (default `2s`) and `sftp` with its own options, for files that must be fetched first. The
-/// object options are `files` (a glob or a list), `format`, and the options of the format.
+/// The source options are `settle` (how long a file must stay unchanged, default `2s`) and `sftp` with its own options, for
+/// files that must be fetched first. The object options are `files` (a glob or a list), `format`, and the options of the
+/// format.
 ///
 /// # Errors
 /// Returns an error for each unknown or invalid option.
@@ -60,7 +61,8 @@ pub fn sftp_target(source: &toml::Table) -> Result<Option<SftpTarget>, Vec<Fault
     source_options::<Options>(source)?.to_target()
 }
 
-/// Like [`open`], but creates sources that reread archived files. See [`reread`].
+/// Creates one source per source object (file pattern) that rereads the archived and quarantined files selected by `scope`. The
+/// options are those of [`open`]. See [`reread`].
 ///
 /// # Errors
 /// The same as [`open`].
@@ -143,7 +145,8 @@ fn build_sources(
     Ok(made)
 }
 
-/// The history of the files that an object has read.
+/// Creates the database handle to the history of files that a source object (file pattern) has read. `table` holds the object's
+/// options.
 fn history(system: &System, object: &ObjectOptions, table: &toml::Table, context: &SourceContext) -> FileHistory {
     FileHistory {
         store: context.store.clone(),
@@ -155,7 +158,8 @@ fn history(system: &System, object: &ObjectOptions, table: &toml::Table, context
     }
 }
 
-/// Passes the `rows` paths of `all` objects of the system to an XML object's decoder options.
+/// If `table` holds the options of an XML source object, adds to it the `rows` paths of `all` objects of the system, so that
+/// the decoder does not take their elements for renamed rows.
 pub fn add_sibling_row_paths<'a>(table: &mut toml::Table, all: impl Iterator<Item = &'a toml::Table>) {
     if table.get("format").and_then(toml::Value::as_str) == Some("xml") {
         let rows: Vec<&str> = all.filter_map(|other| other.get("rows")?.as_str()).collect();
@@ -163,7 +167,8 @@ pub fn add_sibling_row_paths<'a>(table: &mut toml::Table, all: impl Iterator<Ite
     }
 }
 
-/// Gives each source the globs, file history and load rules of the system's other objects, which share its folder.
+/// Gives each file source the file patterns, file history and load rules of the system's other source objects, which share its
+/// drop folder.
 fn link_siblings(made: &mut [(String, FileSource)], objects: &[ObjectOptions]) {
     let loaded: Vec<(String, LoadConfig, DropFolder)> =
         made.iter().filter_map(|(name, source)| Some((name.clone(), source.loads.clone()?, source.folder.clone()))).collect();
@@ -199,7 +204,8 @@ pub struct FileSelection {
     pub format: Arc<dyn Format>,
 }
 
-/// Parses `files`, `archive`, `format`, and the archive and format options. The table may also contain the object's `key`.
+/// Parses a source object's `files`, `archive` and `format` options, with those of the archive and the format, into its file
+/// patterns and decoder. The table may also contain the object's `key`.
 ///
 /// # Errors
 /// Returns an error for each unknown or invalid option.

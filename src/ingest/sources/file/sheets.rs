@@ -18,8 +18,9 @@ pub(super) struct WorkbookSelection {
 }
 
 impl FileSource {
-    /// Records in `source_columns` which sheets of a workbook contain a table that no object reads. The next workbook of the
-    /// same series replaces the record, but that of another county does not.
+    /// Stores in the table `source_columns` which sheets of a workbook contain a table that no source object reads. The entry
+    /// is replaced by the next workbook of the same series (the same export on another date), but not by that of another
+    /// county.
     pub(super) async fn record_unread_sheets(&mut self, file: &str, digest: &str) -> Result<(), Error> {
         let name = file.to_lowercase();
         let fits = |selection: &&WorkbookSelection| selection.globs.iter().any(|glob| glob::matches(glob, &name));
@@ -44,8 +45,8 @@ impl FileSource {
         save_unread_sheets(store, series, &unread, now).await.map_err(|error| database_error(&error))
     }
 
-    /// Returns the numbers of the sheets that none of the `objects` reads. The result is only advisory, so the check is
-    /// skipped if it has crashed before.
+    /// Returns the 1-based numbers of the workbook's sheets that have a table but that no source object reads. `objects` holds
+    /// each object's options. Returns `None` if the file is gone, or if this advisory check crashed an earlier process.
     async fn unread_sheets(&mut self, file: &str, digest: &str, objects: Vec<toml::Table>) -> Result<Option<Vec<usize>>, Error> {
         let Some(stamp) = self.begin_attempt(file, &format!("{SHEETS}{digest}")).await? else { return Ok(None) };
         if self.has_crashed() {

@@ -98,7 +98,8 @@ impl FilePosition {
         content_of(&self.digest)
     }
 
-    /// Returns the id of this file's full load. It differs for each repeat of the content.
+    /// Returns the id of the full load that this file represents, derived from its digest. It differs each time the same
+    /// content is delivered and read again.
     pub fn load_id(&self) -> String {
         match self.turn {
             0 => self.digest.split('/').next().unwrap_or_default().to_owned(),
@@ -106,7 +107,8 @@ impl FilePosition {
         }
     }
 
-    /// Returns the origin of the last processed row. It is the same whenever that row is read again.
+    /// Returns the origin (stable source location) of the last processed row, such as `<digest>#<row>`. It is the same whenever
+    /// that row is read again.
     pub fn origin(&self) -> String {
         let mut digest = self.digest[..16.min(self.digest.len())].to_owned();
         if self.turn > 0 {
@@ -128,7 +130,7 @@ fn interrupted_marker(digest: &str) -> String {
     format!("broken off: {digest}")
 }
 
-/// The history of the files that one object has read, stored in the table `file_seen`.
+/// The history of the files that one source object (file pattern) has read, stored in the table `file_seen`.
 #[derive(Clone)]
 pub struct FileHistory {
     pub store: Store,
@@ -143,8 +145,8 @@ pub struct FileHistory {
 }
 
 impl FileHistory {
-    /// Returns the identity of a file, which is normally its content digest. If names are significant and the content first
-    /// arrived under another date or division, a hash of the content and those numbers is prefixed.
+    /// Returns the digest that identifies a file in the history, normally its `content` hash. If the mapping script reads file
+    /// names and the content first arrived under another date or division, a hash of the content and those numbers is prefixed.
     pub async fn digest(&self, file: &str, content: &str) -> Result<String, Error> {
         let first = if self.name_counts { history::file_name_of(&self.store, self.source(), content).await? } else { None };
         Ok(match first.and_then(|first| name::distinguishing_numbers(file, &first)) {
@@ -153,7 +155,8 @@ impl FileHistory {
         })
     }
 
-    /// Returns how many times a content has been read again, or `None` if it was never read.
+    /// Returns how many times the file content with this digest was read again after its first read, or `None` if it was never
+    /// read.
     pub async fn repeat_count(&self, digest: &str) -> Result<Option<u32>, Error> {
         Ok(self.find_record(digest).await?.map(|record| record.repeats))
     }
@@ -162,12 +165,12 @@ impl FileHistory {
         history::find_file(&self.store, self.source(), digest).await
     }
 
-    /// Returns the latest files of one of the system's objects, newest first.
+    /// Returns the history entries of the last `HISTORY_DEPTH` files that the source object named `object` read, newest first.
     pub async fn latest(&self, object: &str) -> Result<Vec<FileRecord>, Error> {
         self.recent(object, HISTORY_DEPTH).await
     }
 
-    /// Like [`Self::latest`], with at most `limit` files.
+    /// Returns the history entries of the last `limit` files that the source object named `object` read, newest first.
     pub async fn recent(&self, object: &str, limit: i64) -> Result<Vec<FileRecord>, Error> {
         history::recent_files(&self.store, SourceObject { system: self.system.as_str(), object }, limit).await
     }
@@ -177,8 +180,8 @@ impl FileHistory {
         history::last_digest_of(&self.store, self.source(), file).await
     }
 
-    /// Records fully read files, which must have distinct digests. Each gets a later timestamp than the last file of its
-    /// name, even if the clock was set back.
+    /// Adds fully read files, which must have distinct digests, to the history in `file_seen`. Each gets a later timestamp than
+    /// the last file of its name, even if the clock was set back.
     pub async fn add(&self, states: &[FilePosition]) -> Result<(), Error> {
         let files = states.iter().map(|state| FinishedFile {
             digest: &state.digest,
@@ -190,13 +193,14 @@ impl FileHistory {
         history::insert_files(&self.store, self.source(), &files).await
     }
 
-    /// Records under a synthetic digest that a file disappeared before its end.
+    /// Adds an entry under a synthetic digest to the file history, noting that reading this file stopped before its end. A new
+    /// delivery of its content then gets a new repeat count.
     pub async fn record_interrupted(&self, state: &FilePosition) -> Result<(), Error> {
         self.add(&[FilePosition { file: String::new(), digest: interrupted_marker(&state.digest), ..state.clone() }]).await
     }
 
-    /// Returns the lowest repeat count under which no row of this content has been counted. Restarting an interrupted file
-    /// under its old count would count its rows twice.
+    /// Returns the lowest repeat count (delivery number) that no interrupted read of this content has used, or 0 if none was
+    /// interrupted. Restarting an interrupted file under its old count would count its rows twice in reconciliation.
     pub async fn first_unused_repeat(&self, digest: &str) -> Result<u32, Error> {
         Ok(self.repeat_count(&interrupted_marker(digest)).await?.map_or(0, |repeat| repeat + 1))
     }
@@ -209,7 +213,7 @@ impl FileHistory {
         history::set_repeated_name(&self.store, self.source(), digest, file).await
     }
 
-    /// Returns the object whose history this is.
+    /// Returns the names of the system and the source object whose file history this is.
     pub fn source(&self) -> SourceObject<'_> {
         SourceObject { system: self.system.as_str(), object: &self.object }
     }

@@ -25,7 +25,8 @@ fn folder_semaphore(folder: &Path, max_threads: usize) -> Arc<Semaphore> {
     Arc::clone(all.entry(folder.to_owned()).or_insert_with(|| Arc::new(Semaphore::new(max_threads))))
 }
 
-/// Runs `work` on one of a folder's `max_threads` threads. The timeout includes the wait for a thread.
+/// Runs blocking `work` on one of a folder's `max_threads` threads, with the timeout `limit`. The timeout includes the wait for
+/// a thread.
 ///
 /// # Errors
 /// The outer error is the timeout, after which the work may still complete. The inner error is a panic.
@@ -47,8 +48,8 @@ pub async fn run<T: Send + 'static>(
     tokio::time::timeout(limit, done).await
 }
 
-/// Like [`run`], for work on one file. It first waits up to `limit` for an earlier call on that file that timed out, so that
-/// retries do not take threads from other files.
+/// Runs blocking `work` for one file on a folder's threads, like [`run`]. It first waits up to `limit` for an earlier call on
+/// that `file` that timed out, so that retries do not take threads from other files.
 pub(super) async fn run_on<T: Send + 'static>(
     file: String,
     folder: &Path,

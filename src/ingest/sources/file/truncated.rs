@@ -28,9 +28,10 @@ pub(super) struct UploadWaits {
 }
 
 impl FileSource {
-    /// Waits for the rest of a file that looks truncated. Returns false if the hub stops first.
+    /// If a file ends in the middle of a line, waits until its upload completes or it changes. Returns `false` if the hub stops
+    /// first.
     ///
-    /// All files of one poll share a single quiet period, so that a stream of such files cannot starve other objects.
+    /// All files of one poll share a single quiet period, so that a stream of such files cannot starve other source objects.
     pub(super) async fn wait_if_truncated(&mut self, name: &str) -> Result<bool, Error> {
         let remaining = quiet_period(self.folder.settle()).saturating_sub(self.folder.unchanged_for(name).max(self.waits.spent));
         // A file fetched by SFTP no longer grows.

@@ -52,12 +52,13 @@ impl LinkChain {
         Self { uses_links, ..Self::default() }
     }
 
-    /// Forgets all links, so that they are followed again from the first page.
+    /// Forgets all stored next-page links, so that paging starts again from the first page.
     pub(super) fn reset(&mut self) {
         *self = Self { since: self.since.take(), ..Self::new(self.uses_links) };
     }
 
-    /// Returns the page to request next in order to reach page `wanted`, and how to request it.
+    /// Returns the number of the page to request next in order to reach page `wanted`, and whether to request it by number or
+    /// by link. `first` is the first page's number. A changed `since` filter discards the known links.
     pub(super) fn step_towards(&mut self, since: Option<&str>, first: u64, wanted: u64) -> (u64, PageStep) {
         if self.since.as_deref() != since {
             self.since = since.map(str::to_owned);
@@ -70,7 +71,8 @@ impl LinkChain {
         }
     }
 
-    /// Records how to request the page after page `number`, and returns that step.
+    /// Stores `step` as the way to request the page after page `number`, forgets later pages, and returns the stored step. A
+    /// link back to an earlier page is stored as a failure instead.
     pub(super) fn record(&mut self, number: u64, mut step: PageStep) -> &PageStep {
         self.steps.retain(|page, _| *page <= number);
         self.visited.truncate(self.visited.partition_point(|(page, _)| *page <= number));
@@ -90,8 +92,9 @@ impl LinkChain {
         self.steps.entry(number + 1).or_insert(step)
     }
 
-    /// Handles a server that ignores the page number and repeats its first page. The link of the first page shows whether it
-    /// was the whole list. `index` counts pages from 0.
+    /// Returns `page` unchanged unless it is the second page and repeats the first, as from a server that ignores the page
+    /// number. It then becomes the end of the list if the first page's link shows that list was whole, or an error if paging
+    /// needs a cursor. `index` counts pages from 0.
     pub(super) fn unless_repeated(&mut self, index: u64, page: Page, link: &NextLink, page_size: u64) -> Page {
         let Page::Rows(rows, _) = &page else { return page };
         let content = fingerprint("", &rows.iter().map(|(row, _)| *row).collect::<Vec<_>>());

@@ -56,7 +56,7 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Returns whether the adapter configures where the links are. Paging then uses links only.
+    /// Returns whether the option `link` names where responses hold their next-page link. Paging then uses links only.
     pub(super) fn names_link(&self) -> bool {
         self.link.as_deref().is_some_and(|location| location != link::OFF)
     }

@@ -40,8 +40,8 @@ pub(super) enum NextLink {
     Absent,
 }
 
-/// Finds the next-page link at the location that the option `link` names, or else at the conventional locations. `items` is
-/// the JSON pointer to the rows.
+/// Finds a response's next-page link at the JSON pointer or header that `option` names, or at the conventional locations if it
+/// is `None`. `items` is the JSON pointer to the rows.
 pub(super) fn find(option: Option<&str>, headers: &HeaderMap, document: &Value, items: &str) -> NextLink {
     let found = match option {
         None => return conventional(headers, document, items),

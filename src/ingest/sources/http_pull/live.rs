@@ -38,8 +38,9 @@ const YEARS: &str = "year nd nf niandu nianfen 年度 年份";
 const OFFSETS: &str = "offset pageoffset skip skipcount";
 const STARTS: [&str; 2] = ["startrow", "startindex"];
 
-/// Requests `url` once and returns the response with the inferred options. `shown` is its path with variables in place of
-/// their values, used in errors and for the object's name.
+/// Requests `url` once and returns the response with the adapter options inferred from it. `token` is sent in the HTTP header
+/// `header`. `shown` is the URL's path with variables in place of their values, used in errors and for the source object's
+/// name.
 ///
 /// # Errors
 /// The request failed or the response is unusable.
@@ -153,7 +154,8 @@ fn take_parameter(pairs: &mut Vec<(String, String)>, fits: impl Fn(&str, i64) ->
     Some((pairs.remove(at).0, number))
 }
 
-/// Finds the JSON pointer to the total number of rows.
+/// Returns the JSON pointer to a field that holds the total number of rows, recognized by names such as `total`. Searches
+/// `value`, which is at `pointer` in the response, and up to `depth_left` levels below it.
 fn total(value: &Value, pointer: &str, depth_left: usize) -> Option<String> {
     let (fields, rows) = (value.as_object()?, longest_list(value));
     let found = fields.iter().find(|(name, value)| {
@@ -170,8 +172,8 @@ fn total(value: &Value, pointer: &str, depth_left: usize) -> Option<String> {
         .or_else(|| fields.iter().filter(|_| depth_left > 0).find_map(|(name, value)| total(value, &at(name), depth_left - 1)))
 }
 
-/// Infers the options `code` and `good` from a response that has rows. Without them, a server failure looks like the end of
-/// the rows.
+/// Infers the adapter options `code` (where the status code is) and `good` (its success value) from a response that has rows.
+/// Returns an empty table if no status field is found. Without these options, a server failure looks like the end of the rows.
 fn infer_success_options(response: &Value) -> toml::Table {
     let mut fields = response.as_object().into_iter().flatten().filter(|_| longest_list(response) > 0);
     let found = fields.find_map(|(name, value)| {

@@ -74,7 +74,8 @@ impl JsonPages {
         Ok(self.fetch(url, if first { PageRequestKind::First } else { PageRequestKind::Position }).await?.0)
     }
 
-    /// Requests a page by its number or its link. If the server rejects a link, the links are followed once more from the first page.
+    /// Requests the page numbered `page`, by its number or by following next-page links. `since` is the "changed since" filter.
+    /// If the server rejects a link, which may have expired, the links are followed once more from the first page.
     async fn by_number(&self, since: Option<&str>, page: u64) -> Result<Page, Error> {
         let result = self.walk_to(since, page).await;
         let may_have_expired = match &result {
@@ -122,7 +123,8 @@ impl JsonPages {
         }
     }
 
-    /// Decides how to request the page after the one that was requested with `url`.
+    /// Decides how to request the page after page `number`: by number, by following `link`, or not at all. `url` is the request
+    /// that returned `page` and `link`.
     fn next_step(&self, since: Option<&str>, number: u64, url: &Url, page: &Page, link: &NextLink) -> PageStep {
         let uses_links = self.chain().uses_links;
         let (Page::Rows(rows, _), NextLink::To(link)) = (page, link) else {
@@ -138,14 +140,16 @@ impl JsonPages {
         }
     }
 
-    /// Returns whether a link has the next page number, and no parameter that a request by number lacks.
+    /// Returns whether a next-page link is the same as requesting page `number + 1` by number: it has that page number, and no
+    /// parameter that such a request lacks.
     fn only_increments_page(&self, link: &Url, since: Option<&str>, number: u64) -> bool {
         let numbered = self.numbered_url(since, number + 1);
         link.query_pairs().any(|(name, _)| name == self.endpoint.page)
             && link.query_pairs().all(|pair| numbered.query_pairs().any(|candidate| candidate == pair))
     }
 
-    /// Adds the parameters of `path` that come from variables, such as an access token, if the link omits them.
+    /// Adds to a next-page link the query parameters of the `path` option that come from variables, such as an access token, if
+    /// the link omits them.
     fn with_secrets(&self, mut link: Url) -> Url {
         let raw_query = self.endpoint.path.split_once('?').map_or("", |(_, query)| query);
         for (name, _) in form_urlencoded::parse(raw_query.as_bytes()).filter(|(_, value)| value.contains("${")) {
@@ -162,8 +166,8 @@ impl JsonPages {
         self.page_url(since, page, self.endpoint.page_size)
     }
 
-    /// Fetches the rows of page number `page` by offset. If the server returns fewer rows than requested, the rest is
-    /// requested too, because the next page starts after them.
+    /// Fetches the rows of page number `page` using the offset parameter called `name`. If the server returns fewer rows than
+    /// requested, the rest is requested too, because the next page starts after them.
     async fn by_offset(&self, since: Option<&str>, name: &str, page: u64) -> Result<Page, Error> {
         let size = self.endpoint.page_size;
         let mut at = page.saturating_sub(self.endpoint.first_page).saturating_mul(size);
@@ -210,7 +214,8 @@ impl JsonPages {
         }
     }
 
-    /// Requests the first offset and returns the total that it reports.
+    /// Requests the first page using the offset parameter called `name`, and returns the total row count that the server
+    /// reports, or `None` if it reports none.
     async fn fetch_total(&self, since: Option<&str>, name: &str) -> Result<Option<u64>, Error> {
         let url = self.page_url(since, Some((name, self.endpoint.first_offset.to_string())), self.endpoint.page_size);
         Ok(match self.fetch_page(url, true).await? {

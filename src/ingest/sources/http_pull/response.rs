@@ -102,12 +102,14 @@ impl Endpoint {
         Err(fault.hint("check the token and the parameters, or ask the operator of the service"))
     }
 
-    /// Returns whether a value in place of the list is a single row. Any other object there describes a failure.
+    /// Returns whether `value`, found where the array of rows should be, is a single row, meaning that it has the `updated`
+    /// field. Any other object there describes a failure.
     fn is_row(&self, value: &Value) -> bool {
         jsonfile::field(value, &self.updated).is_some()
     }
 
-    /// Extracts the rows of a page with their errors, or rejects the page if its structure is wrong.
+    /// Builds a page from a parsed response: its rows, each rejected if one of the JSON `faults` points into it, and how to
+    /// find the next page. Returns `Page::Unreadable` if there is no usable array of rows.
     fn rows(&self, document: Value, faults: Vec<Fault>) -> Page {
         let mut row_faults = BTreeMap::<usize, Vec<Fault>>::new();
         for fault in faults {
@@ -172,7 +174,8 @@ fn is_numbered(rows: &Value) -> bool {
     rows.as_object().is_some_and(|rows| !rows.is_empty() && rows.iter().all(is_row))
 }
 
-/// Parses a saved response with an object's options, and returns each row or its errors.
+/// Parses a saved HTTP response body with the options of a source object (one polled endpoint), and returns each row or its
+/// errors.
 ///
 /// # Errors
 /// The whole page is rejected.

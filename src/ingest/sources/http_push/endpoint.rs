@@ -48,8 +48,8 @@ enum BodyFormat {
 }
 
 impl PushEndpoint {
-    /// Builds an object's endpoint, and returns it with the last segment of its URL. Options missing from `table` default to
-    /// those of the source.
+    /// Builds the push endpoint of the source object named `object`. Returns the last segment of its URL and the endpoint.
+    /// Options missing from `table` default to those of the adapter's `[source]` table.
     ///
     /// # Errors
     /// Returns an error for each invalid option.
@@ -92,13 +92,14 @@ impl PushEndpoint {
         }
     }
 
-    /// Returns whether to warn about a request without an id. This is true only once, and only if the adapter configures an
-    /// id header.
+    /// Returns whether to warn about a request without a delivery id. This is true only on the first call, and only if the
+    /// adapter configures an id header.
     pub(super) fn should_warn_missing_id(&self) -> bool {
         self.warn_missing_id.swap(false, Ordering::Relaxed)
     }
 
-    /// Parses a request body into a batch of rows.
+    /// Parses a pushed request body into a batch of rows, whose origins include `delivery`, the hashed delivery id. An XML body
+    /// whose rows seem renamed gives one bad row. An invalid body gives the HTTP error response.
     pub(super) fn parse_batch(&self, delivery: &str, body: &[u8], limits: &Limits) -> Result<Batch, Problem> {
         let rows = self.body_format.rows(body, limits)?;
         if rows.is_empty() {
@@ -115,7 +116,8 @@ impl PushEndpoint {
         Ok(Batch { rows: rows.into_iter().enumerate().map(row).collect(), ..Batch::default() })
     }
 
-    /// Builds a dead letter for an XML body without rows in which another element has the key fields.
+    /// Builds a dead letter for an XML body without rows in which another element has the key fields. Returns `None` for JSON,
+    /// or if no such element exists.
     ///
     /// The request is not rejected, because it may be a heartbeat with a number. The whole body is kept, because the sender
     /// will not repeat it.
@@ -143,7 +145,8 @@ impl PushEndpoint {
         Some(BadRow { object: self.object.clone(), origin, faults, raw: STANDARD.encode(body) })
     }
 
-    /// Returns whether the rows' parent element is itself a row, or contains the rows as an XML or JSON string.
+    /// Returns whether `list`, the XML element that should contain the rows, itself has all key fields, either as children or
+    /// inside embedded XML or JSON text.
     fn contains_row(&self, list: &Value) -> bool {
         let text = list["#text"].as_str().filter(|text| text.trim_start().starts_with(['<', '{', '[']));
         let is_named = |name: &str| text.is_some_and(|text| text.contains(name.rsplit(['.', '@']).next().unwrap_or(name)));
@@ -163,13 +166,14 @@ impl BodyFormat {
     }
 }
 
-/// Parses the rows of a body using only the options of its object.
+/// Parses the rows of a pushed request body using only the source object's options in `table`, without checking a signature.
 pub(super) fn rows(table: &ObjectTable, body: &[u8]) -> Result<Vec<Value>, Vec<Fault>> {
     let rows = form(table)?.rows(body, &Limits::default()).map_err(|problem| problem.1)?;
     Ok(rows.into_iter().map(|(data, _)| data).collect())
 }
 
-/// Returns the accepted signing secrets. An object with its own secret does not accept those of the source.
+/// Returns the HMAC secrets that a push endpoint accepts: `secret` and, during rotation, `secret_next`. A source object with
+/// its own `secret` does not accept those of `[source]`. Fails if none is set or a secret is shorter than 16 bytes.
 fn secrets(table: &ObjectTable, source: &Options) -> Result<Vec<String>, Fault> {
     let has_own = table.secret.is_some();
     let (current, next) = if has_own { (&table.secret, &table.secret_next) } else { (&source.secret, &source.secret_next) };
@@ -225,7 +229,7 @@ fn form(table: &ObjectTable) -> Result<BodyFormat, Vec<Fault>> {
     }
 }
 
-/// Extracts the XML decoder options from an object's options, for decoding samples.
+/// Returns only the XML decoder options from the options of a push source object, for decoding its sample files.
 pub fn xml_options(options: &toml::Table) -> toml::Table {
     options
         .iter()

@@ -74,7 +74,8 @@ async fn receive(
 }
 
 impl PushSource {
-    /// Authenticates and ingests one request. Returns true if it is a duplicate of an accepted delivery.
+    /// Verifies the signature of one pushed request and ingests its rows durably. Returns `true`, without ingesting, if it
+    /// repeats an already accepted delivery. The error is the HTTP response for the sender.
     async fn receive(
         &self,
         intake: &dyn Intake,

@@ -121,7 +121,7 @@ pub struct PushSource {
     store: Store,
 }
 
-/// Creates the push endpoints of one system. Defaults are in parentheses.
+/// Creates the push endpoints of one system, one per source object. Defaults are in parentheses.
 ///
 /// The source options, which an object may override, are `secret`, `secret_next` (during rotation), `skew` (`300` seconds),
 /// `signature_header` (`x-signature`), `timestamp_header` (`x-timestamp`) and `id_header` (`x-delivery-id`).
@@ -162,7 +162,7 @@ pub fn open(
     Ok(PushSource { system: system.clone(), objects: by_path, store: context.store.clone() })
 }
 
-/// Parses a saved request body with an object's options, as the endpoint would.
+/// Parses a saved request body into rows with the options of a source object (one push endpoint), as that endpoint would.
 ///
 /// # Errors
 /// All errors for which the delivery would be rejected.

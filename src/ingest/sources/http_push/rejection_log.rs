@@ -25,8 +25,9 @@ pub(super) enum SenderAuth {
 pub(super) struct RejectionLog(Mutex<BTreeMap<(SenderAuth, String), Instant>>);
 
 impl RejectionLog {
-    /// Records a rejected request and returns whether it was logged. Server errors are ignored, because the sender retries
-    /// them.
+    /// Logs a push request that was rejected with a 4xx status, and returns whether it did. Each error code is logged at most
+    /// once a minute, or once an hour for unauthenticated senders. An authenticated rejection also counts as a source failure.
+    /// Server errors are ignored, because the sender retries them.
     pub(super) fn log_rejection(
         &self,
         system: &System,

@@ -37,9 +37,9 @@ pub struct BatchKeys {
     pub(super) states: BTreeMap<String, KeyState>,
     /// The ids of rows that exist but could not be mapped.
     pub(super) unmapped: Vec<String>,
-    /// How many of them have a key.
+    /// How many of the unmapped rows have a key.
     pub(super) rejected_count: i64,
-    /// How many have no key. Like an unreadable row, each may be any of the vanished keys.
+    /// How many rows have no usable key. Like an unreadable row, each may be any of the vanished keys.
     pub(super) keyless: usize,
     /// Rows whose key may be damaged.
     pub(super) suspects: Vec<Suspect>,
@@ -57,7 +57,8 @@ pub(super) struct KeyState {
 }
 
 impl BatchKeys {
-    /// Records a row that was mapped.
+    /// Adds the key and sequence of each upsert or delete that a row was mapped to, so that a full load can later tell which
+    /// records have vanished. `key` names the source's key columns.
     pub fn mapped(&mut self, hash: &KeyedHash, key: &[String], row: &Row, outputs: &[Mapped]) {
         let (data, row) = (&row.data, id_of_data(hash, key, &row.data));
         if !outputs.is_empty() {
@@ -77,7 +78,8 @@ impl BatchKeys {
         }
     }
 
-    /// A mapping script may accept a visibly damaged key. The record under the correct key must still not be deleted.
+    /// Checks the key of a mapped row, whose id is `id`, for rounded digits or lost characters, and notes any damage. A mapping
+    /// script may accept such a key, but the record under the correct key must still not be deleted.
     fn check_key(&mut self, hash: &KeyedHash, key: &[String], data: &RowData, id: &str) {
         let parts = match data.cells() {
             Some(_) => key.iter().map(|column| data.text(column).unwrap_or_default().trim().to_owned()).collect(),
@@ -94,7 +96,8 @@ impl BatchKeys {
         }
     }
 
-    /// Records a row that the mapping script rejected with these errors. If its key is unknown, it is either new or damaged.
+    /// Notes a row that the mapping script rejected with `faults`, so that a full load does not delete its earlier records. The
+    /// row also becomes a suspect: if its key is unknown, that key is either new or damaged. `key` names the key columns.
     pub fn rejected(&mut self, hash: &KeyedHash, key: &[String], data: &Value, faults: &[Fault]) {
         let first = self.unmapped.len();
         self.unmapped(hash, key, data);
@@ -108,7 +111,8 @@ impl BatchKeys {
         self.suspects.push(Suspect { id: row_id(hash, key, data), candidates: self.unmapped[first..].to_vec(), shape });
     }
 
-    /// Records a row that could not be mapped, so that its earlier records are not deleted.
+    /// Notes that a row exists in the source although it produced no records, so that a full load does not delete its earlier
+    /// records. `key` names the source's key columns.
     pub fn unmapped(&mut self, hash: &KeyedHash, key: &[String], data: &Value) {
         // Row ids of format 1 are hashes of a key as it was spelled, without resolving nested fields. They cannot be converted,
         // so include those forms to find the stored keys.
@@ -128,13 +132,13 @@ impl BatchKeys {
     }
 }
 
-/// Whether a record is dated too far in the future to date its file. Otherwise the keys of later deltas would vanish, and no
-/// deleted key could ever return.
+/// Whether a record's time is more than 366 days ahead, and so must not be taken as the time of its file. Otherwise the keys of
+/// later deltas would vanish, and no deleted key could ever return.
 fn is_far_ahead(output: &Mapped) -> bool {
     output.sequence > super::horizon() && output.is_ordered_by_time()
 }
 
-/// Returns the id under which a record's key is stored.
+/// Returns the id under which a record's key is stored for detecting deletions: a keyed hash of its dataset and key.
 pub fn key_id(hash: &KeyedHash, output: &Mapped) -> String {
     hash.hex(&format!("load\n{}\n{}", output.dataset, output.key))
 }
@@ -143,19 +147,20 @@ fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
     id_of(hash, key.iter().map(|column| part(data, column).map(normalize_key)))
 }
 
-/// Returns one column of a key. For an XML element with attributes it is the text, because a server may not always send the type
-/// attribute.
+/// Returns the value of the key column `column` in a row, or `None` if it is missing. For an XML element with attributes it is
+/// the text, because a server may not always send the type attribute.
 fn part<'a>(data: &'a Value, column: &str) -> Option<&'a Value> {
     field(data, column).map(text_of)
 }
 
-/// The columns of a key as trimmed text.
+/// Returns the row's value for each key column in `key` as trimmed text. A missing or null value gives an empty string.
 fn texts(key: &[String], data: &Value) -> Vec<String> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), |text| text.trim().to_owned());
     key.iter().map(|column| part(data, column).filter(|value| !value.is_null()).map(text).unwrap_or_default()).collect()
 }
 
-/// Returns the [`row_id`] without converting a whole flat row to JSON.
+/// Returns a row's id, the keyed hash of the normalized values of its `key` columns. It equals [`row_id`], but does not convert
+/// a whole flat row to JSON.
 fn id_of_data(hash: &KeyedHash, key: &[String], data: &RowData) -> String {
     match data.cells() {
         Some(_) => id_of(hash, key.iter().map(|column| data.text(column).map(|text| normalize_key(&Value::from(text))))),
@@ -163,7 +168,8 @@ fn id_of_data(hash: &KeyedHash, key: &[String], data: &RowData) -> String {
     }
 }
 
-/// Whether a key is empty, rounded, or has lost too many characters to try all candidates.
+/// Whether the row's `key` columns cannot identify it: all are empty, a value was rounded, or more than one character was lost,
+/// which gives too many candidates to try.
 fn is_keyless(key: &[String], data: &Value) -> bool {
     let is_blank = |value: &Value| match value {
         Value::String(text) => text.trim().is_empty(),
@@ -174,14 +180,14 @@ fn is_keyless(key: &[String], data: &Value) -> bool {
     has_rounded || lost_char_count(key, data) > 1 || key.iter().all(|column| part(data, column).is_none_or(is_blank))
 }
 
-/// Counts the characters that a key has lost.
+/// Counts the `?` and U+FFFD characters in a row's `key` columns, each of which stands for a character lost in transmission.
 fn lost_char_count(key: &[String], data: &Value) -> usize {
     key.iter().filter_map(|column| part(data, column)?.as_str()).map(|text| text.matches(REPLACEMENT_CHARS).count()).sum()
 }
 
-/// Returns the ids that a key may have had before it lost one character: `K?` is any of `K0` to `KZ`. Only their deletions wait
-/// while the row is rejected. Keys are stored as hashes, so each candidate must be tried, and more lost characters would give too
-/// many.
+/// Returns the row ids that a key may have had before it lost one character: `K?` is any of `K0` to `KZ`. Only the deletions of
+/// those rows wait while this row is rejected. Keys are stored as hashes, so each candidate must be tried. Empty unless exactly
+/// one character was lost, because more would give too many.
 fn candidate_ids(hash: &KeyedHash, key: &[String], data: &Value) -> Vec<String> {
     if lost_char_count(key, data) != 1 {
         return Vec::new();
@@ -204,13 +210,14 @@ fn normalize_key(value: &Value) -> Value {
     }
 }
 
-/// A missing value counts as null.
+/// Returns a row's id: the keyed hash of its key column `values`. A missing value counts as null.
 fn id_of(hash: &KeyedHash, values: impl Iterator<Item = Option<Value>>) -> String {
     let values: Vec<Option<Value>> = values.collect();
     hash.hex(&format!("row\n{}", json!(values)))
 }
 
-/// Builds the content of a record's deletion.
+/// Builds the deletion to publish if this record later vanishes from a full load: its key, its routing attributes and the
+/// record fields that contain the key.
 pub fn tombstone_of(output: &Mapped) -> Tombstone {
     let contains_key = |value: &Value| value.as_str().is_some_and(|text| !output.key.is_empty() && text.contains(&output.key));
     let fields = output.record.as_object().into_iter().flatten().filter(|(_, value)| contains_key(value));

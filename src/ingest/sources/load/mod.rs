@@ -32,30 +32,33 @@ const MAX_DROP: i64 = 50_000;
 /// The object options that configure loads.
 const OPTIONS: [&str; 4] = ["load", "full", "keys", "max_drop"];
 
-/// Returns the latest plausible record time. A file may be written for the coming month or year, but anything later is a typo or
-/// means "no end".
+/// Returns the latest plausible time of a record, in Unix milliseconds: 366 days from now. A file may be written for the coming
+/// month or year, but anything later is a typo or means "no end".
 pub fn horizon() -> i64 {
     clock::millis() + 366 * clock::DAY_MS
 }
 
-/// Whether an object has any load options.
+/// Whether a source object's options include any of those that configure full loads and deltas: `load`, `full`, `keys` or
+/// `max_drop`.
 pub fn has_options(object: &toml::Table) -> bool {
     OPTIONS.iter().any(|name| object.contains_key(*name))
 }
 
-/// Returns the name under which an object stores its keys, if it has loads.
+/// Returns the name of the key set in which a source object's record keys are stored for detecting deletions: its `keys`
+/// option, or else its own name. Returns `None` if its load options are missing or invalid.
 pub fn keys_of(object: &str, options: &toml::Table) -> Option<String> {
     LoadConfig::take(object, &mut options.clone()).ok().flatten().map(|loads| loads.keys)
 }
 
-/// Removes the load options from a table, for parsers that would reject them as unknown.
+/// Removes the options that configure full loads (`load`, `full`, `keys`, `max_drop`) from a source object's options, for
+/// parsers that would reject them as unknown.
 pub fn strip(object: &mut toml::Table) {
     for name in OPTIONS {
         object.remove(name);
     }
 }
 
-/// The load configuration of an object.
+/// The full-load settings of a source object: which of its files contain every row, and how many rows may vanish.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LoadConfig {
     /// Objects with the same value share their keys, such as the full and delta files of one system.
@@ -89,7 +92,8 @@ struct Options {
 }
 
 impl LoadConfig {
-    /// Removes the load options from an object's table and parses them. Returns `None` if it has none.
+    /// Removes the full-load options (`load`, `full`, `keys`, `max_drop`) from `table`, the options of the source object named
+    /// `object`, and parses them. Returns `None` if it has none.
     ///
     /// # Errors
     /// Returns an error for each invalid value.
@@ -120,7 +124,8 @@ impl LoadConfig {
         Ok(Some(Self { keys: given.keys.unwrap_or_else(|| object.to_owned()), max_drop, full }))
     }
 
-    /// Like [`Self::take`], for a source without files.
+    /// Removes and parses the full-load options like [`Self::take`], for a database table or polled endpoint. Such a source
+    /// object may only set `load = "full"`.
     ///
     /// # Errors
     /// Returns an error for each invalid value.
@@ -135,13 +140,14 @@ impl LoadConfig {
         Ok(loads)
     }
 
-    /// Returns the load for the regular polls of a table or polled source, which read only changes.
+    /// Returns the delta load that the batches of a regular poll of a table or endpoint belong to. Such a poll reads only
+    /// changes, so missing rows are not deleted.
     pub fn changes(&self) -> Load {
         let (keys, max_drop, file) = (self.keys.clone(), self.max_drop, self.keys.clone());
         Load { keys, max_drop, full: None, original_id: None, file, dated: None, ended: false, is_scan: false, has_gaps: false }
     }
 
-    /// Whether a file contains every row.
+    /// Whether the file with this name is a full export that contains every row, as opposed to a delta.
     pub fn is_full(&self, file: &str) -> bool {
         match &self.full {
             FullFiles::All => true,
@@ -150,12 +156,13 @@ impl LoadConfig {
         }
     }
 
-    /// Whether some of the object's files contain only changes.
+    /// Whether some of the source object's files are deltas, which contain only changes.
     pub fn has_deltas(&self) -> bool {
         self.full != FullFiles::All
     }
 
-    /// Returns the load that a file belongs to. `day` is the day in its name.
+    /// Builds the description of the full load or delta that `file` belongs to. The load's id is the first 32 characters of
+    /// `digest`, and `day` is the date in the file name.
     pub fn of_file(&self, file: &str, digest: &str, day: Option<String>) -> Load {
         let id = &digest[..32.min(digest.len())];
         Load {
@@ -197,7 +204,7 @@ pub struct Load {
 }
 
 impl Load {
-    /// Returns the state of the load after this batch.
+    /// Returns `Ended` if this batch has the load's last row, and `Reading` otherwise.
     fn state(&self) -> LoadState {
         if self.ended { LoadState::Ended } else { LoadState::Reading }
     }

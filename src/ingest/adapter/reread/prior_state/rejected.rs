@@ -9,7 +9,7 @@ use settings::keys::Keys;
 /// Dead letters read per query.
 const PAGE_SIZE: i64 = 5_000;
 
-/// The dead letters of each object, in order.
+/// The dead letters of records that the router rejected, in order, by record id.
 #[derive(Default)]
 pub struct Rejected(FxHashMap<String, Vec<RejectedRecord>>);
 
@@ -28,7 +28,8 @@ impl RejectedRecord {
 }
 
 impl Rejected {
-    /// Loads the rejected records of `objects`. Reads in pages, because their partitions may hold years of rejected payments.
+    /// Loads the dead letters of router-rejected records whose ids are in `objects`, searching the partition keys in
+    /// `partitions`. Reads in pages, because a partition may hold years of rejected payments.
     pub(super) async fn look_up(
         store: &Store,
         keys: &Keys,
@@ -51,13 +52,14 @@ impl Rejected {
         Ok(rejected)
     }
 
-    /// Returns the book date of the object's first rejected record that precedes this event.
+    /// Returns the book date (reconciliation day) of the first router-rejected version of the record `object` that `event`
+    /// replaces, or `None`. An event replaces other occurrences with the same or a lower sequence.
     pub fn first_bookdate_before(&self, object: &str, event: &Event) -> Option<&String> {
         self.0.get(object)?.iter().find(|record| record.is_before(event)).map(|record| &record.bookdate)
     }
 
-    /// Takes the ids of all rejected records that precede this event. Each id is returned once, because thousands of rows may
-    /// share a key.
+    /// Returns the dead letter ids of the router-rejected versions of the record `object` that `event` replaces, and marks them
+    /// as replaced in memory. Each id is returned once, because thousands of rows may share a key.
     pub fn replace(&mut self, object: &str, event: &Event) -> Vec<String> {
         let open = self.0.get_mut(object).into_iter().flatten().filter(|record| record.id.is_some());
         open.filter(|record| record.is_before(event)).filter_map(|record| record.id.take()).collect()

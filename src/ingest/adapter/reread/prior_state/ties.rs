@@ -10,7 +10,7 @@ use db::{Error, Store};
 use ledger::{Kind, line};
 use model::event::{EventId, Occurrence};
 
-/// The latest version of an object, which a row that never arrived would override.
+/// The latest version of a record, which a row that never arrived would override because both have the same sequence.
 pub struct TiedVersion {
     pub object: String,
     pub event: EventId,
@@ -19,8 +19,8 @@ pub struct TiedVersion {
 }
 
 impl PriorState {
-    /// Returns the index of each record that never arrived and ties with the router's latest version, with the event id of that
-    /// version.
+    /// Finds the `lookups` that never arrived and have the same sequence as the router's latest version, but different content.
+    /// Returns each one's index in `lookups` and the event id of that latest version.
     pub async fn unreceived_ties(&self, store: &Store, lookups: &[RecordLookup<'_>]) -> Result<Vec<(usize, EventId)>, Error> {
         let mut ties = Vec::new();
         for (index, lookup) in lookups.iter().enumerate() {
@@ -33,9 +33,9 @@ impl PriorState {
         Ok(ties.into_iter().filter_map(|(index, object)| Some((index, EventId::from(events.get(object)?.as_str())))).collect())
     }
 
-    /// Loads the arrival times of tied versions that came from another row. After a mapping fix, nearly every row ties with its
-    /// own version, which has a ledger entry for each full load that repeated it, so those are skipped. The archive is not
-    /// queried: it would be unpacked for every batch, and may be unavailable.
+    /// Loads the arrival times of the latest versions in `ties` that another source row produced. Versions from the reread row
+    /// itself are skipped: after a mapping fix nearly every row has one, with a ledger entry for each full load that repeated
+    /// it. The ledger archive is not queried: it would be unpacked for every batch, and may be unavailable.
     pub async fn load_tie_times(&mut self, store: &Store, ties: Vec<TiedVersion>) -> Result<(), Error> {
         if ties.is_empty() {
             return Ok(());

@@ -5,8 +5,8 @@ use rustc_hash::FxHashSet;
 use crate::reread::{classified::Item, prior_state::PriorState};
 use db::{Error, Store};
 
-/// Gives answers that are already the latest version the sequence that the router assigned. Returns the objects whose only
-/// version is their payment line.
+/// Returns the ids of payments whose bank answer in `items` is dated before their only stored version, the payment line. If an
+/// answer already is the latest version, its event gets the sequence that the router assigned.
 pub(super) async fn awaiting_answer(store: &Store, items: &mut [Item], prior: &PriorState) -> Result<FxHashSet<String>, Error> {
     let mut early = Vec::new();
     for Item { event, object, .. } in items.iter_mut().filter(|item| item.event.is_bank_answer()) {

@@ -30,7 +30,7 @@ use sources::{
     repository::loads::deletion_scans,
 };
 
-/// A latest version that looks like a full load's deletion, and is newer than a row of its object.
+/// A record's latest version that looks like a full load's deletion, and is newer than the reread row of that record.
 pub(super) struct Deletion {
     object: String,
     sequence: i64,
@@ -38,12 +38,13 @@ pub(super) struct Deletion {
     future_dated: Option<(EventId, String)>,
 }
 
-/// The objects whose latest version is a full load's deletion, with its sequence.
+/// The ids of records whose latest version is a full load's deletion, each with that deletion's sequence.
 #[derive(Default)]
 pub(super) struct LoadDeletions(FxHashMap<String, i64>);
 
 impl Reader {
-    /// Returns the deletion of this record that a full load may have made.
+    /// Returns the record's latest version if it is newer than the reread row and looks like a deletion made by a full load
+    /// that lacked the row. Otherwise returns `None`.
     pub(super) fn deletion(&self, item: &Item, output: &Mapped, row: &Row, prior: &PriorState) -> Option<Deletion> {
         let last = prior
             .latest_version(&item.object)
@@ -61,7 +62,8 @@ impl Reader {
 }
 
 impl LoadDeletions {
-    /// Selects the deletions that a full load made.
+    /// Keeps the deletions in `all` that a full load of `system` made because it lacked the row, and drops those that the
+    /// source itself sent.
     pub(super) async fn among(store: &Store, maker: &EventMaker, system: &System, all: Vec<Deletion>) -> Result<Self, Error> {
         if all.is_empty() {
             return Ok(Self::default());
@@ -86,7 +88,8 @@ impl LoadDeletions {
         Ok(Self(made.map(|deletion| (deletion.object, deletion.sequence)).collect()))
     }
 
-    /// Whether that deletion is still the object's latest version. An earlier row of the batch may have replaced it.
+    /// Whether `last`, the latest version of the record with id `object`, is still a deletion made by a full load. An earlier
+    /// row of the batch may have replaced that deletion.
     pub(super) fn has(&self, object: &str, last: &LatestVersion) -> bool {
         self.0.get(object) == Some(&last.sequence) && last.content_key.starts_with("delete:")
     }

@@ -42,7 +42,7 @@ impl Reader {
         })
     }
 
-    /// Returns the keys of records that are older than the latest version of their object.
+    /// Returns the key store ids of the records in `items` that are older than their stored latest version.
     fn superseded_keys(&self, items: &[Item], outputs: &[Vec<Mapped>], prior: &PriorState) -> Vec<String> {
         let older = items
             .iter()
@@ -50,8 +50,9 @@ impl Reader {
         older.map(|item| key_store::key_id(&self.hash, &outputs[item.row][item.output])).collect()
     }
 
-    /// Restores a row that a full load deleted. The row still has its old time, so it is sequenced directly after the deletion.
-    /// This is skipped if another object feeds the same dataset, because the deletion may come from that object.
+    /// Restores a row that one full load deleted and a later one contains again. The row still has its old time, so its event
+    /// is sequenced directly after the deletion. This is skipped if another source object feeds the same dataset, because the
+    /// deletion may come from there.
     ///
     /// The latest version then has a time assigned by the hub, so later changes are sequenced the same way, using the source's
     /// times in `source_times`.

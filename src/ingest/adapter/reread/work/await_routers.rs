@@ -23,7 +23,8 @@ const REPORT_EXPIRY_MS: i64 = 60_000;
 const AGE_TOLERANCE_MS: i64 = 10_000;
 
 impl BatchProcessor {
-    /// Classifies a batch once the routers have processed the records of its first read. Returns `None` if cancelled first.
+    /// Maps and classifies a reread batch, waiting until the routers have processed the records from its file's first read.
+    /// Returns `None` if cancelled while waiting, and an error after `MAX_CHECKS` checks.
     pub(super) async fn read_after_routers(&mut self, batch: &Batch) -> Result<Option<ClassifiedBatch>, Error> {
         for _ in 0..MAX_CHECKS {
             let read_at = batch.first_read.map(|first| first.at);
@@ -44,7 +45,8 @@ impl BatchProcessor {
     }
 }
 
-/// Whether records of a file read at `read_at` may still be waiting for a router. A time in the future comes from a wrong clock.
+/// Whether records of a file read at `read_at` (Unix milliseconds) may still be queued for a router. Returns `false` for
+/// `None`, and for a future time, which comes from a wrong clock.
 async fn may_be_waiting(store: &Store, read_at: Option<i64>, now: i64) -> Result<bool, Error> {
     let Some(read_at) = read_at.filter(|at| *at <= now + REPORT_LAG_MS) else { return Ok(false) };
     db::repository::record_queues_may_hold(store, now - REPORT_EXPIRY_MS, read_at + REPORT_LAG_MS, read_at + AGE_TOLERANCE_MS)

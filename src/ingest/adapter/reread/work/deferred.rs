@@ -12,7 +12,8 @@ use model::event::Event;
 const DEFERRED_BATCH: i64 = 512;
 
 impl BatchProcessor {
-    /// Stores the last published version of each object, and deferred versions that may turn out to be the latest.
+    /// Stores, for each record in the batch, the last version that this reread published and any deferred version that may turn
+    /// out to be the latest. `read_at` is when the batch's file was first read.
     pub(super) async fn save_versions(
         &self,
         tx: &mut Tx,
@@ -42,7 +43,8 @@ impl BatchProcessor {
         rereads::save_versions(tx, &job.id, states.into_iter().collect(), read_at).await
     }
 
-    /// At the end of a reread, publishes the deferred versions that no later one followed. Returns `true` while more remain.
+    /// At the end of a reread, publishes one batch of the deferred record versions that no later version followed. Returns
+    /// `true` if more may remain or publishing was cancelled.
     pub async fn publish_deferred(&mut self, job: &RereadJob) -> Result<bool, Error> {
         let deferred = rereads::deferred_versions(&self.reader.store, &job.id, DEFERRED_BATCH).await?;
         let mut events: Vec<Event> = Vec::new();

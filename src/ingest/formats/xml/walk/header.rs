@@ -43,7 +43,8 @@ pub struct Header {
 }
 
 impl Header {
-    /// Creates a header that also collects the values for [`Self::into_all`].
+    /// Creates an empty set of header values (values outside the rows) that also keeps the last value of each name in the whole
+    /// document, for [`Self::into_all`].
     pub fn collecting_all() -> Self {
         Self { all: Some(Values::new()), ..Self::default() }
     }
@@ -67,24 +68,27 @@ impl Header {
         }
     }
 
-    /// Starts an element of the row path.
+    /// Saves the current header values when an ancestor element of the rows starts, so that values set inside it can be
+    /// discarded at its end.
     pub fn enter_parent(&mut self) {
         self.saved.push(self.current.clone());
     }
 
-    /// Ends an element of the row path and discards its values.
+    /// Restores the header values from before the ancestor element of the rows that now ends.
     pub fn leave_parent(&mut self) {
         if let Some(saved) = self.saved.pop() {
             (self.current, self.shared) = (saved, None);
         }
     }
 
-    /// Records that the open branch repeats the structure of the row path, like `all/removed/item` beside `all/added/item`.
+    /// Notes that the open branch (an element beside the row path) has rows of its own, like `all/removed/item` beside
+    /// `all/added/item`, so that its values are not applied to later rows.
     pub fn record_rows_in_branch(&mut self) {
         self.branch_has_rows = true;
     }
 
-    /// Ends a branch. Its values apply to the following rows, unless they belong to rows of its own.
+    /// Ends a branch (an element beside the row path). Its values become header values of the following rows, unless the branch
+    /// had rows of its own.
     pub fn leave_branch(&mut self) {
         let values = mem::take(&mut self.branch);
         if !mem::take(&mut self.branch_has_rows) {
@@ -93,7 +97,7 @@ impl Header {
         }
     }
 
-    /// Returns the metadata of the next row.
+    /// Returns the metadata for the next row: the values outside the rows that currently apply, under `header`.
     pub fn metadata(&mut self) -> RowMetadata {
         let current = &self.current;
         let build = || if current.is_empty() { empty_metadata() } else { json!({ "header": current }).into() };

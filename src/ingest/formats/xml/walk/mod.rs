@@ -34,7 +34,8 @@ pub struct Walker {
     depth: usize,
     matched: usize,
     parent_seen: bool,
-    /// The depth of the open row of another object. Damage in it is ignored here, because that object rejects it.
+    /// The depth of the open row of another source object. Damage in that row is ignored here, because the other object rejects
+    /// it.
     other_row: Option<usize>,
     /// Whether a row was found. `near_miss` means that an element would have been one but for its depth or letter case.
     found: bool,
@@ -121,7 +122,8 @@ impl Walker {
         self
     }
 
-    /// Configures the walker for an HTTP body, and collects all header values.
+    /// Configures the walker for an HTTP body: the caller handles rows embedded in a string and bodies without rows, and all
+    /// values outside the rows are collected.
     #[must_use]
     pub fn for_http_body(mut self) -> Self {
         self.is_body = true;
@@ -133,12 +135,14 @@ impl Walker {
         self.number
     }
 
-    /// See [`super::Document::seems_renamed`]. Valid once the document has ended.
+    /// Returns whether the document had no rows, but an element that no source object reads had the key fields, which suggests
+    /// renamed rows. Valid once the document has ended. See [`super::Document::seems_renamed`].
     pub fn seems_renamed(&self) -> bool {
         self.keyed && !self.found && !self.has_other_list()
     }
 
-    /// Returns whether there were no rows but an unknown list in their place, which is reported as a bad row.
+    /// Returns whether the document had no rows, but had in their place a list of elements that no source object reads. That
+    /// case is reported as a bad row.
     fn has_other_list(&self) -> bool {
         self.renamed && !self.found && !self.rules.by_key_alone
     }
@@ -171,14 +175,16 @@ impl Walker {
         Ok(None)
     }
 
-    /// Returns an error if the whole document is in another charset. Valid once it has ended.
+    /// Returns an error if the whole document is in another charset than configured: no non-ASCII row could be decoded, or
+    /// `is_utf8_after_all` says that the bytes are UTF-8. Valid once the document has ended.
     pub fn charset_mismatch_error(&self, is_utf8_after_all: bool) -> Option<Fault> {
         let all_undecodable = self.undecodable_rows > 0 && self.undecodable_rows == self.non_ascii_rows;
         (all_undecodable || is_utf8_after_all).then(|| wrong_charset_error(self.rules.charset))
     }
 }
 
-/// Builds the error that ended parsing. The parser's messages are not passed on, because they may quote content.
+/// Builds the error that rejects an XML document, from the size limit or input failure in `stop`, or else from the parser's
+/// `error`. The parser's messages are not passed on, because they may quote content.
 pub fn parse_failure(stop: Option<StopCause>, error: Option<&Error>, rules: &XmlRules) -> Fault {
     match (stop, error) {
         (Some(StopCause::Document), _) => {

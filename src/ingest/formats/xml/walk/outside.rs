@@ -138,12 +138,14 @@ impl Walker {
         self.enter(start, name).map(|()| Step::More)
     }
 
-    /// Returns the scope of the text and the attributes of the innermost open element.
+    /// Returns how long the innermost open element's text and attributes apply as header values: `Path` on the row path or in a
+    /// sibling list, and `Branch` elsewhere.
     pub(super) fn scope(&self) -> Scope {
         if self.matched == self.depth || self.in_sibling_list { Scope::Path } else { Scope::Branch }
     }
 
-    /// Records which key fields appear in an element in the rows' position, or nested in one.
+    /// Checks off the key fields that this element provides, if it is where a row would be or inside such an element. An
+    /// unknown element with all key fields suggests that the sender renamed the rows.
     fn track_key_fields(&mut self, start: &BytesStart<'_>, name: &str) {
         let level = self.depth - self.matched;
         if level == 0 {
@@ -174,7 +176,8 @@ impl Walker {
         if in_other_row { Ok(()) } else { result }
     }
 
-    /// Returns whether a child of a path element only describes a diffgram. Its columns must not become header values.
+    /// Returns whether the child element `name` is the schema, previous rows or errors of a .NET diffgram, and not its data.
+    /// The fields of such an element must not become header values.
     fn is_about_diffgram(&self, name: &str) -> bool {
         let is_diffgram = |at: usize| self.rules.path[at].eq_ignore_ascii_case(DIFFGRAM);
         match name {
@@ -184,7 +187,8 @@ impl Walker {
         }
     }
 
-    /// Returns whether elements of this name may be rows and are known to be read by no object.
+    /// Returns whether elements of this name may be renamed rows: no source object of the adapter reads them, and the name
+    /// suggests neither deletions nor metadata. Returns `false` if the other objects' row paths are unknown.
     fn is_unread(&self, name: &str) -> bool {
         let reads = |rows: &String| rows.split('/').any(|part| part == name);
         let is_other = has_part(name, &DELETION_LIST_NAMES) || has_part(name, &METADATA_NAMES);
@@ -192,9 +196,9 @@ impl Walker {
     }
 
     /// Returns a bad row if the document had another list or an error report in place of its rows. The document itself is not
-    /// rejected, because other objects may read it.
+    /// rejected, because other source objects may read it.
     ///
-    /// Neither the name nor the text is quoted, because they may be personal data.
+    /// Neither the list's name nor the report's text is quoted, because they may be personal data.
     pub(super) fn missing_rows_error(&self) -> Option<BadRow> {
         let (content, hint) = if self.has_other_list() {
             (
@@ -264,8 +268,8 @@ impl Walker {
     }
 }
 
-/// Returns whether an element `level` levels inside a row is the field (`no`, `meta.no`) or has it as an attribute (`@no`),
-/// ignoring case.
+/// Returns whether an element `level` levels inside a row supplies the key field `field`, as an element (`no`, `meta.no`) or as
+/// an attribute (`@no`), ignoring case. `name` is the element's local name.
 fn provides_field(start: &BytesStart<'_>, name: &str, level: usize, field: &str) -> bool {
     let (within, last) = (field.matches('.').count(), field.rsplit('.').next().unwrap_or(field));
     let Some(wanted) = last.strip_prefix('@') else { return level == within + 1 && last.eq_ignore_ascii_case(name) };

@@ -27,7 +27,8 @@ fn digit(c: char) -> Option<char> {
     })
 }
 
-/// Maps a character of such a number to one ASCII character: a digit, `X`, or a space for a separator.
+/// Maps one character of a number written in Chinese numerals to an ASCII digit, `X`, or a space for a separator. Returns
+/// `None` for any other character.
 fn to_ascii_char(c: char) -> Option<char> {
     match half_width(c) {
         'X' | 'x' | '×' => Some('X'),
@@ -36,7 +37,8 @@ fn to_ascii_char(c: char) -> Option<char> {
     }
 }
 
-/// Returns the length in bytes of the personal number at the start of `text`.
+/// Returns the length in bytes of the ID, account or phone number in Chinese numerals at the start of `text`, or `None` if none
+/// starts there. `before` is the preceding text.
 pub(super) fn length(text: &str, before: &str) -> Option<usize> {
     let figures: String = text.chars().map_while(to_ascii_char).take(2 * MAX_DIGITS).collect();
     let figures = figures.trim_end();

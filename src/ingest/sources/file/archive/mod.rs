@@ -48,7 +48,8 @@ struct Options {
 }
 
 impl ArchiveLimits {
-    /// Removes the `archive_*` options from an object's table and parses them. `wanted` is whether the object has `archive`.
+    /// Removes the `archive_*` ZIP limit options from a source object's options `table` and parses them. `wanted` is whether
+    /// the object has the `archive` option.
     ///
     /// # Errors
     /// A limit is not a number, or is given without `archive`.
@@ -102,8 +103,8 @@ impl Archive {
     }
 }
 
-/// Returns the entry index of each member's sidecar file with the given extension, taking the first if there are several.
-/// `entries` must be sorted.
+/// Returns, for each of `members`, the ZIP entry index of its sidecar file with the given extension (the first if there are
+/// several), or `None`. Both lists hold names with entry indexes, and `entries` must be sorted.
 fn sidecar_indexes(entries: &[(String, usize)], members: &[(String, usize)], extension: &str) -> Vec<Option<usize>> {
     let names: Vec<String> = entries.iter().rev().map(|(name, _)| name.clone()).collect();
     let pairs = sidecar::SidecarIndex::with_extension(&names, extension);
@@ -167,7 +168,7 @@ struct OpenArchive<R> {
 }
 
 impl<R: Read + Seek> OpenArchive<R> {
-    /// Inflates a member and its sidecar file.
+    /// Decompresses the matching archive member at `index` of `members` into memory, together with its sidecar file, if any.
     fn load(&mut self, index: usize) -> Result<Member, Fault> {
         let (entry, sidecar) = (self.members[index].1, self.sidecars.get(index).copied().flatten());
         let bytes = Cursor::new(Bytes::from(self.inflate(entry)?));

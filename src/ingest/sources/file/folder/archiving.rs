@@ -29,8 +29,8 @@ pub struct MovedFile {
 }
 
 impl DropFolder {
-    /// Moves files into the subfolder `to`, each after its sidecar. A digest suffix is added if the name is taken. If a
-    /// sender has replaced a file since it was read, the file and its sidecar stay.
+    /// Moves files into the subfolder `to`, each after its sidecar, and returns those that moved. A digest suffix is added if
+    /// the name is taken. If a sender has replaced a file since it was read, the file and its sidecar stay.
     pub fn move_to_subfolder(&self, files: &[FinishedFile], to: &str) -> io::Result<Vec<MovedFile>> {
         let folder = self.ensure_subfolder(to)?;
         let mut moved = Vec::with_capacity(files.len());
@@ -65,8 +65,8 @@ impl DropFolder {
         Ok((self.stamp(&file.name)?.written() == file.stamp.written()).then_some(pair))
     }
 
-    /// Moves a file and its sidecar, then verifies that the moved files are the ones that were read and moves them back if
-    /// not.
+    /// Moves the files in `pair` (sidecar first) into the subfolder `to`, then verifies that they are the files that were read.
+    /// If not, moves them back and returns `None`.
     ///
     /// A slow share may perform the rename long after the hub's timeout, when a new file has that name. The moving thread
     /// therefore checks the result itself.

@@ -30,7 +30,9 @@ pub struct ScanResult {
 }
 
 impl DropFolder {
-    /// Scans the folder. A file is ready once its stamp has stayed the same across scans for the settle time.
+    /// Scans the folder and returns the matching files that are ready to read, and how long to wait for the next. A file is
+    /// ready once its metadata has stayed the same for the `settle` time, unless a process is writing it and it has no `.ok`
+    /// marker.
     pub fn scan(&mut self) -> io::Result<ScanResult> {
         permissions::folder_in(&self.path)?;
         let (names, unmatched) = self.first_matching_names()?;
@@ -68,10 +70,11 @@ impl DropFolder {
         Ok(scan)
     }
 
-    /// Handles files whose metadata could not be read. A first failure fails the scan, and a repeated one is skipped.
+    /// Fails the scan if a file's metadata could not be read for the first time. Files that also failed in the previous scan
+    /// are skipped.
     ///
-    /// If all files fail (`are_all`), they are returned as ready. Reading them then reports the cause without blocking the
-    /// objects that wait for this folder.
+    /// If every file failed (`are_all`), returns their names to be treated as ready. Reading them then reports the cause
+    /// without blocking the source objects that wait for this folder.
     fn handle_stat_failures(&self, failed: Vec<(String, io::Error)>, are_all: bool) -> io::Result<Vec<String>> {
         let names: Vec<String> = failed.iter().map(|(name, _)| name.clone()).collect();
         let failing = names.iter().cloned().collect();
@@ -101,7 +104,8 @@ impl DropFolder {
         result.map(|()| sidecars)
     }
 
-    /// Returns the first matching names in sorted order, up to the scan limit, and the number of unmatched files.
+    /// Returns the sorted names of the first files that match this source object's patterns, up to the scan limit, and the
+    /// number of files that match no object of the system.
     fn first_matching_names(&self) -> io::Result<(Vec<String>, usize)> {
         let (mut names, mut unmatched) = (BTreeSet::new(), 0);
         for name in self.listing()? {
@@ -118,15 +122,17 @@ impl DropFolder {
         Ok((Vec::from_iter(names), unmatched))
     }
 
-    /// Lists the matching files whether or not they have settled, including files whose metadata cannot be read right now.
+    /// Lists the files that match this source object's patterns, up to the scan limit. Includes files that are still changing,
+    /// and files whose metadata cannot be read right now.
     pub fn matching_names(&self) -> io::Result<Vec<String>> {
         let waits = |name: &String| self.wants(name) && !matches!(self.stamp_if_there(name), Ok(None));
         let name = |entry: fs::DirEntry| entry.file_name().into_string().ok().filter(waits);
         fs::read_dir(&self.path)?.filter_map(|entry| entry.map(name).transpose()).take(self.scan_limit).collect()
     }
 
-    /// Decodes a file name, and renames the file if the name is in GBK, as Chinese Windows sends it. Some GBK names are also
-    /// valid UTF-8, so the reading that matches a glob wins.
+    /// Returns a directory entry's name as UTF-8, renaming the file on disk if the name is in GBK, as Chinese Windows sends it.
+    /// Returns `None` if that rename fails. Some GBK names are also valid UTF-8, so the reading that matches a file pattern
+    /// wins.
     fn decode_name(&self, raw: &OsStr) -> Option<String> {
         let Some(text) = raw.to_str() else {
             return self.rename(raw, GB18030.decode_without_bom_handling(raw.as_bytes()).0.into_owned());

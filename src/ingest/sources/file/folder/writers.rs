@@ -13,7 +13,8 @@ use std::{
 use super::{DropFolder, FileStamp};
 
 impl DropFolder {
-    /// Returns the names in `files` that a visible process has open for writing.
+    /// Returns the names in `files` that some process has open for writing, as far as `/proc` shows. Writers on other machines,
+    /// such as NFS clients, are not seen.
     pub fn open_for_writing(&self, files: &BTreeSet<&str>) -> BTreeSet<String> {
         if files.is_empty() {
             return BTreeSet::new();
@@ -23,7 +24,8 @@ impl DropFolder {
         descriptors.filter_map(|descriptor| self.written_through(&descriptor, files)).collect()
     }
 
-    /// Returns the name of the file behind a descriptor, if it is in `files` and open for writing.
+    /// Returns the name of the file behind `descriptor`, a link in `/proc/<pid>/fd`, if it is one of `files` in this folder and
+    /// is open for writing.
     fn written_through(&self, descriptor: &Path, files: &BTreeSet<&str>) -> Option<String> {
         // The name is compared first, because following the link to an unrelated file may hang on a dead mount.
         let target = fs::read_link(descriptor).ok()?;

@@ -27,8 +27,9 @@ enum FileAction {
 }
 
 impl FileRereader {
-    /// Opens a file, skips it, or moves it back to the drop folder. Returns `None` if it must be moved back but its name is
-    /// taken there. If `opens` is false, a file that stays is not opened.
+    /// Opens an archived file for the reread, skips it, or moves it back to the drop folder. A skipped or moved file gives
+    /// `NextFile::Nothing`. Returns `None` if it must be moved back but its name is taken there. If `opens` is false, a file
+    /// that stays is not opened.
     pub(super) async fn start_file(&mut self, entry: &ArchivedFile, opens: bool) -> Result<Option<NextFile>, Error> {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);
@@ -71,7 +72,8 @@ impl FileRereader {
         self.files.verify(FilePosition { turn: repeat, ..start }, stamp).await.map(Some)
     }
 
-    /// Chooses the action for a file whose content has been read before.
+    /// Decides whether the reread reads, skips or moves back an archived file whose content was read before. `original` is its
+    /// name in the drop folder, and `last` is the earlier read of that content.
     async fn choose_action(
         &mut self,
         entry: &ArchivedFile,
@@ -108,7 +110,8 @@ impl FileRereader {
         })
     }
 
-    /// Marks a file as an intended change for every object that reads it.
+    /// Stores, for every source object that reads the file named `original`, that an operator has declared it new data and not
+    /// a duplicate.
     async fn mark_as_intended(&mut self, original: &str, state: &FilePosition) -> Result<(), Error> {
         let readers = self.files.histories_for(original);
         for history in readers {

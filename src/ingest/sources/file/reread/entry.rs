@@ -50,7 +50,7 @@ pub(super) struct ReadTimes {
 }
 
 impl ReadTimes {
-    /// Builds the index from an object's reads, oldest first.
+    /// Indexes the read times of a source object's files by name and by digest. `reads` must be ordered oldest first.
     pub fn new(reads: &[FileRead]) -> Self {
         let mut times = Self::default();
         for read in reads {
@@ -78,12 +78,13 @@ impl ReadTimes {
         self.reused.contains(name)
     }
 
-    /// Returns when the file with this digest was read.
+    /// Returns when the file with this digest was first read, in Unix milliseconds, or `None` if it is unknown.
     pub fn time_by_digest(&self, digest: &str) -> Option<i64> {
         self.digests.get(digest.get(..DIGEST_SUFFIX_LEN)?).copied()
     }
 
-    /// Returns when a file was read, judging only by its name in the archive.
+    /// Returns when a file was read, in Unix milliseconds, judging only by its name in the archive. Returns `None` for an
+    /// unknown name.
     pub fn time_by_name(&self, name: &str) -> Option<i64> {
         match split_digest_suffix(name) {
             Some((_, digest)) => self.digests.get(digest).copied(),

@@ -25,10 +25,10 @@ const LEGACY_CIPHERS: [cipher::Name; 3] = [cipher::AES_256_CBC, cipher::AES_192_
 /// Maximum number of algorithm names listed in an error.
 const MAX_LISTED_NAMES: usize = 8;
 
-/// Builds the algorithm preferences for a handshake.
+/// Builds the algorithm preferences for an SSH handshake.
 ///
 /// A server has several host keys and presents the first type requested. If the pinned key's type is known, only that type is
-/// requested. Otherwise the types not yet in `shown` are requested.
+/// requested. Otherwise all types are requested except those in `shown`, whose keys did not match in earlier attempts.
 pub fn preferred(target: &SftpTarget, shown: &[Algorithm]) -> Preferred {
     let default = Preferred::DEFAULT;
     let wanted = |algorithm: &&Algorithm| match &target.pinned.algorithm {
@@ -58,7 +58,8 @@ fn is_same_key_type(one: &Algorithm, other: &Algorithm) -> bool {
     matches!((one, other), (Algorithm::Rsa { .. }, Algorithm::Rsa { .. })) || one == other
 }
 
-/// Builds the error for a handshake without a common algorithm.
+/// Builds the error for an SSH handshake in which the hub (`ours`) and the server (`theirs`) share no algorithm of this `kind`.
+/// `legacy` is whether `sftp_legacy` is already on.
 pub fn no_common_algorithm_error(kind: AlgorithmKind, ours: &[String], theirs: &[String], legacy: bool) -> Fault {
     let (category, legacy_names): (&str, Vec<&str>) = match kind {
         AlgorithmKind::Kex => ("key exchange", LEGACY_EXCHANGES.iter().map(AsRef::as_ref).collect()),

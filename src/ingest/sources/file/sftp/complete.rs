@@ -21,14 +21,16 @@ impl SftpFetcher {
         self.may_be_cut.iter().any(|glob| matches(glob, name))
     }
 
-    /// Returns whether a partial file would lose data: the rest of a removed file is gone, and a full load deletes the keys
-    /// that it lacks.
+    /// Returns whether fetching the file `name` during its upload would lose data. That is so if fetched files are removed from
+    /// the server, or if it is a full file whose truncation cannot be detected, because a full load deletes the records that it
+    /// lacks.
     pub(super) fn must_be_complete(&self, name: &str) -> bool {
         let is_full = self.loads.iter().any(|(globs, loads)| globs.iter().any(|glob| matches(glob, name)) && loads.is_full(name));
         self.target.remove || (is_full && self.may_be_cut(name))
     }
 
-    /// Waits until a file has its marker, or has kept the size and time of `stat` for the quiet period.
+    /// Waits until a file on the SFTP server has its `.ok` marker, or has kept the size and mtime in `stat` for the quiet
+    /// period. Returns early if it changes or disappears, or the hub stops.
     pub(super) async fn await_complete(
         &self,
         connection: &SftpConnection,

@@ -28,8 +28,9 @@ pub(super) struct SettledFile {
 }
 
 impl SftpFetcher {
-    /// Downloads a group of files that belong together. Returns false if one changed meanwhile or its name is taken in the
-    /// drop folder. The files are then not recorded and are fetched again later.
+    /// Downloads files that belong together, such as a table and its memo file, into the drop folder, then removes them from
+    /// the server or stores them as fetched. Returns `false` if a file changed meanwhile or its name is taken locally, so that
+    /// the group is fetched again later.
     pub(super) async fn download_group(&self, connection: &SftpConnection, files: &[SettledFile]) -> Result<bool, Error> {
         let downloaded = Box::pin(self.copy_and_rename(connection, files)).await;
         for file in files {
@@ -47,7 +48,8 @@ impl SftpFetcher {
         self.inbox.join(format!(".{}.sftp", file.name))
     }
 
-    /// Copies all files to temporary names and then renames them. Returns the size, mtime and digest of each.
+    /// Downloads all `files` under temporary names and then renames them into the drop folder. Returns each file's remote size
+    /// and mtime and its digest, or `None` if a file is incomplete or changed, or its name is taken.
     async fn copy_and_rename(
         &self,
         connection: &SftpConnection,
@@ -87,7 +89,8 @@ impl SftpFetcher {
         Ok(Some(copies))
     }
 
-    /// Removes a downloaded file from the server if configured, and records it as fetched if it remains there.
+    /// Removes a downloaded file from the server if `sftp_remove` is set. If the file remains there, stores it in the database
+    /// as fetched, so that it is not downloaded again. A failed removal is queued for a retry and returned as an error.
     async fn remove_or_record(
         &self,
         connection: &SftpConnection,
@@ -112,8 +115,8 @@ impl SftpFetcher {
         Ok(())
     }
 
-    /// Retries failed removals, skipping files that have changed. Stops at the first failure and moves that file to the end
-    /// of the queue.
+    /// Tries again to remove fetched files from the SFTP server whose removal failed, skipping files that have changed. Stops
+    /// at the first failure and moves that file to the end of the queue.
     pub(super) async fn retry_removals(&self, connection: &SftpConnection) {
         let mut pending = self.pending_removals.lock().await;
         while let Some((path, stat)) = pending.pop_front() {
@@ -124,7 +127,8 @@ impl SftpFetcher {
         }
     }
 
-    /// Downloads a file to `part` and returns its digest, or `None` if it no longer matches `stat`.
+    /// Downloads the remote file `path` to the local temporary file `part` and returns its SHA-256. Returns `None` if the
+    /// remote file no longer has the size and mtime in `stat`.
     async fn copy(
         &self,
         connection: &SftpConnection,
@@ -177,8 +181,9 @@ impl SftpFetcher {
     }
 }
 
-/// Adds a hint to a transfer error. SFTP has one status code for locked files, damaged files and other failures. Later files
-/// wait for this one, because a delta read after a later one of the same day would overwrite it.
+/// Adds a hint to an `SFTP_UNREACHABLE` transfer error that one locked or damaged file may be the cause, since SFTP has one
+/// status code for all such failures. Later files wait for that file, because a delta read after a later one of the same day
+/// would overwrite it.
 fn with_blocked_file_hint(error: Error) -> Error {
     let hint =
         "later files wait for this one. If the network is fine, ask the server's owner whether a file is locked or damaged";
@@ -193,7 +198,8 @@ fn unusable_file_error(problem: &str) -> Error {
     Error::Refused(Fault::new(SFTP_REFUSED, format!("the SFTP server {problem}")))
 }
 
-/// Renames a downloaded file and syncs the rename. Returns false if the name is taken.
+/// Renames the downloaded temporary file `part` to `name` and syncs the rename to disk. Returns `false` if `name` already
+/// exists.
 fn rename_durably(part: &Path, name: &Path) -> std::io::Result<bool> {
     permissions::inherit_permissions(part)?;
     let is_renamed = durable::rename_if_free(part, name)?;

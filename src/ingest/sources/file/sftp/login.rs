@@ -31,7 +31,8 @@ pub enum LoginRejection {
 /// The server's response to a login attempt.
 pub type LoginResult = Result<(), LoginRejection>;
 
-/// Authenticates and returns whether the server accepted the login.
+/// Authenticates by key or password. The inner error says why the server rejected the login, and the outer error is a
+/// connection failure.
 ///
 /// The library reports a broken connection as a rejection with no remaining methods. After the password has been sent this
 /// counts as a rejection, because some servers disconnect on a wrong password.

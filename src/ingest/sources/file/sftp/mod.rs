@@ -99,7 +99,8 @@ pub struct SftpFetcher {
 }
 
 impl SftpFetcher {
-    /// Fetches all new, settled files and returns their number. An oversized file does not block the others.
+    /// Downloads the new files that stay unchanged for the `settle` time from the SFTP server into the drop folder, and returns
+    /// their number. An oversized file does not block the others.
     pub async fn fetch(&self) -> Result<usize, Error> {
         let mut connection = SftpConnection::open(&self.target).await?;
         self.retry_removals(&connection).await;
@@ -137,7 +138,8 @@ impl SftpFetcher {
         Ok(found)
     }
 
-    /// Fetches the files that have not changed since the first check.
+    /// Downloads the files in `settled`, the first listing of the SFTP folder, whose size and mtime have not changed since.
+    /// Returns how many were fetched. Unfetchable files give an error only if a regular poll fetched nothing.
     async fn fetch_settled(
         &self,
         connection: &SftpConnection,
@@ -186,7 +188,8 @@ impl SftpFetcher {
         }
     }
 
-    /// Lists this object's files that have not been fetched before, by their listed names.
+    /// Lists the files on the SFTP server that match this source object's patterns and were not fetched before, keyed by the
+    /// name that the server lists. A reread includes fetched files too.
     async fn list_new_files(&self, connection: &SftpConnection) -> Result<BTreeMap<String, RemoteStat>, Error> {
         let is_wanted =
             |listed: &str| folder::is_final_name(listed) && unfetchable::decode_matching_name(&self.globs, listed).is_some();
@@ -216,7 +219,7 @@ impl SftpFetcher {
         }
     }
 
-    /// Loads the name, size and mtime of earlier fetches of these names.
+    /// Loads from the database the name, size and mtime of each earlier SFTP download of a file with one of these names.
     async fn previously_fetched(&self, names: &[String]) -> Result<BTreeSet<(String, RemoteStat)>, Error> {
         let mut seen = BTreeSet::new();
         for names in names.chunks(LOOKUP_CHUNK) {

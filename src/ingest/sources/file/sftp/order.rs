@@ -11,7 +11,8 @@ use formats::{
     sidecar::{SIDECAR_EXTENSIONS, SidecarIndex},
 };
 
-/// Groups listed names into units that are fetched all or nothing: a single file, or a sidecar followed by its main file.
+/// Groups the names of an SFTP listing into units that are fetched all or nothing: a single file, or a sidecar (such as a DBF's
+/// memo file) followed by its main file.
 pub fn group_with_sidecars(listed: &[String]) -> Vec<Vec<String>> {
     let [extension] = SIDECAR_EXTENSIONS;
     let sidecars = SidecarIndex::with_extension(listed, extension);
@@ -24,7 +25,8 @@ pub fn group_with_sidecars(listed: &[String]) -> Vec<Vec<String>> {
 }
 
 impl SftpFetcher {
-    /// Returns the groups from [`group_with_sidecars`] in reading order. Groups with unusable names come last.
+    /// Groups the names of an SFTP listing with their sidecars (see [`group_with_sidecars`]) and sorts the groups in the order
+    /// in which the drop folder reads them. Groups with unusable names come last.
     pub(super) fn in_reading_order(&self, listed: &[String]) -> Vec<Vec<String>> {
         let (mut named, mut misnamed) = (BTreeMap::<String, Vec<Vec<String>>>::new(), Vec::new());
         for files in group_with_sidecars(listed) {

@@ -50,9 +50,10 @@ impl SftpConnection {
         Ok(Self { handle: Opaque::new(handle), sftp: Opaque::new(sftp) })
     }
 
-    /// Lists the regular files directly in a folder. Names that are not UTF-8 are escaped reversibly.
+    /// Lists the regular files directly in a folder, escaping names that are not UTF-8 reversibly.
     ///
-    /// Fails if there are no such files and the server omits the attributes of an entry for which `is_wanted` is true.
+    /// If the server omits the attributes of an entry for which `is_wanted` is true, returns an error along with the files, or
+    /// fails if no regular file was found.
     pub async fn list(&self, path: &str, is_wanted: impl Fn(&str) -> bool + Send) -> Result<Listing, Error> {
         let entries = with_step_timeout(self.sftp.read_dir(path)).await?.map_err(|error| classify(&error))?;
         files(entries.map(|entry| (raw_name::escape_name(&entry.file_name()), entry.metadata())), is_wanted)
@@ -97,8 +98,8 @@ impl SftpConnection {
         with_step_timeout(self.sftp.rename(part, path)).await?.map_err(|error| classify(&error))
     }
 
-    /// Removes a fetched file unless its sender has changed or replaced it. SFTP removes by name only, so a race window of
-    /// one round trip remains.
+    /// Removes a fetched file from the server, unless its size or mtime now differs from `read` because its sender has changed
+    /// or replaced it. SFTP removes by name only, so a race window of one round trip remains.
     pub async fn remove_unchanged(&self, path: &str, read: RemoteStat) -> Result<(), Error> {
         if self.stat(path).await? == Some(read) { self.remove(path).await } else { Ok(()) }
     }
@@ -116,8 +117,9 @@ impl SftpConnection {
     }
 }
 
-/// Extracts the regular files from a listing, without following links. SFTP allows a server to omit any attribute, which is
-/// reported so that its folder does not seem empty.
+/// Extracts the regular files from an SFTP listing, without following links. If the server omitted the attributes of a wanted
+/// entry, as SFTP allows, returns an error along with the files, or fails if there are none, so that the folder does not seem
+/// empty.
 fn files(entries: impl Iterator<Item = (String, FileAttributes)>, is_wanted: impl Fn(&str) -> bool) -> Result<Listing, Error> {
     let (mut found, mut lacks_attributes) = (BTreeMap::new(), false);
     for (name, attributes) in entries {
@@ -138,7 +140,8 @@ fn files(entries: impl Iterator<Item = (String, FileAttributes)>, is_wanted: imp
     }
 }
 
-/// Runs `work` with the timeout of one step. The future is boxed for the reason given at [`Opaque`].
+/// Runs `work`, and fails with the retryable "SFTP server unavailable" error if it takes longer than `RESPONSE_TIMEOUT`. The
+/// future is boxed for the reason given at [`Opaque`].
 pub fn with_step_timeout<'a, T>(work: impl Future<Output = T> + Send + 'a) -> BoxFuture<'a, Result<T, Error>> {
     within(RESPONSE_TIMEOUT, work)
 }

@@ -16,7 +16,8 @@ pub struct UnfetchableFiles {
 }
 
 impl UnfetchableFiles {
-    /// Returns the error to report, if any. `limit` is the maximum file size in bytes.
+    /// Returns one error for the files that could not be fetched: the server's rejection, else oversized files, else unusable
+    /// names. Returns `None` if there were none. `limit` is the maximum file size in bytes.
     pub fn fault(self, limit: u64) -> Option<Fault> {
         if let Some(fault) = self.rejection {
             return Some(fault.hint(
@@ -36,8 +37,8 @@ impl UnfetchableFiles {
     }
 }
 
-/// Returns the drop folder name of a listed file if it matches a glob. Some GBK names are also valid UTF-8, so the reading
-/// that matches wins.
+/// Decodes a name from an SFTP listing as UTF-8 or GBK, and returns the reading that matches one of `globs`, or `None` if
+/// neither does. Both are tried because some GBK names are also valid UTF-8.
 pub fn decode_matching_name(globs: &[String], listed: &str) -> Option<String> {
     let bytes = raw_name::unescape_name(listed);
     let readings = [std::str::from_utf8(&bytes).ok().map(str::to_owned), decode_file_name(&bytes)];
