@@ -27,12 +27,13 @@ pub(crate) enum Total {
     Merges,
     VerificationReports,
     UnansweredQueries,
-    /// Facts that the supervision rules have not evaluated yet.
+    /// Supervision facts (the current values of records that the fraud rules read) that are waiting for evaluation.
     DueFacts,
     Receipts,
 }
 
-/// Counts the rows of a total. This scans a table, so it is only for benchmarks.
+/// Counts the database rows of the kind that `total` names, such as active persons or delivery receipts. This scans a table, so
+/// it is only for benchmarks.
 pub(crate) async fn total(store: &Store, total: Total) -> Result<i64, Error> {
     let sql = match total {
         Total::ActivePersons => "SELECT COUNT(*) FROM person WHERE state = 'active'",
@@ -46,13 +47,14 @@ pub(crate) async fn total(store: &Store, total: Total) -> Result<i64, Error> {
     count_rows(store, sql, &[]).await
 }
 
-/// Returns the person key of every source record, by the record's reference.
+/// Returns a map from the reference of every source record in the person index to its person key, the hub's ID of the person
+/// that the record was matched to.
 pub(crate) async fn persons_by_reference(store: &Store) -> Result<HashMap<String, String>, Error> {
     let rows = store.read("SELECT reference, person_key FROM source_record", &[]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
-/// Returns each error code that dead letters have, with their number.
+/// Returns (error code, number of dead letters) for each code, counting dead letters in every state, sorted by code.
 pub(crate) async fn dead_letters_by_code(store: &Store) -> Result<Vec<(String, i64)>, Error> {
     let rows = store.read("SELECT code, COUNT(*) FROM dead GROUP BY code ORDER BY code", &[]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
@@ -74,7 +76,8 @@ pub(crate) struct DeadLetterGroup {
     last: i64,
 }
 
-/// Groups all dead letters by everything except their content.
+/// Counts all dead letters by error code, stage, state, source system, dataset and receiver, with the oldest and newest time of
+/// each group.
 pub(crate) async fn dead_letter_groups(store: &Store) -> Result<Vec<DeadLetterGroup>, Error> {
     let sql = "SELECT code, stage, state, system, dataset, subscription, COUNT(*), MIN(at), MAX(at) FROM dead \
                GROUP BY code, stage, state, system, dataset, subscription ORDER BY 1, 2, 3, 4, 5, 6";
@@ -101,7 +104,7 @@ pub(crate) struct RejectedRecord {
     pub encrypted_body: String,
 }
 
-/// Returns all rejected records.
+/// Returns the source system, dataset, errors and encrypted body of every dead letter in the state `rejected`.
 pub(crate) async fn rejected_records(store: &Store) -> Result<Vec<RejectedRecord>, Error> {
     let rows = store.read("SELECT system, dataset, faults, body FROM dead WHERE state = 'rejected'", &[]).await?;
     let record = |row: &Row| RejectedRecord {
@@ -113,18 +116,19 @@ pub(crate) async fn rejected_records(store: &Store) -> Result<Vec<RejectedRecord
     Ok(rows.iter().map(record).collect())
 }
 
-/// Returns the systems whose source columns have been recorded.
+/// Returns the names of the source systems for which the hub has stored the list of columns that it saw in their data.
 pub(crate) async fn systems_with_columns(store: &Store) -> Result<Vec<String>, Error> {
     Ok(store.read("SELECT DISTINCT system FROM source_columns", &[]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns whether the ledger records a key rotation to this public key, given in hex.
+/// Returns whether the audit ledger has an entry for a key rotation to `signer`, the new public signing key in hex.
 pub(crate) async fn is_rotation_recorded(store: &Store, signer: &str) -> Result<bool, Error> {
     let sql = "SELECT seq FROM ledger WHERE chain = 'operator' AND kind = 'decided' AND body LIKE $1";
     Ok(!store.read(sql, &[format!("%\"signer\":\"{signer}\"%").into()]).await?.is_empty())
 }
 
-/// Returns the holder and serial of an institution's non-expiring keys under partners other than `partner`.
+/// Returns the non-expiring API signing keys that `institution` has registered under partners other than `partner`. Each is the
+/// holder, as `<partner>:<institution>`, and the key's serial number.
 pub(crate) async fn keys_under_other_partners(
     store: &Store,
     institution: &str,
@@ -157,7 +161,9 @@ pub(crate) enum Evidence {
     UnresolvedRejections,
 }
 
-/// Counts one kind of evidence. `subject` is the partner's slug, or its provider code for evidence about answers.
+/// Counts the rows in the sandbox database that show a partner exercised one conformance requirement. `subject` is the
+/// partner's slug, or its provider code for evidence about verification answers. `now` is used only to decide which keys are
+/// valid.
 pub(crate) async fn count_evidence(store: &Store, evidence: Evidence, subject: &str, now: i64) -> Result<i64, Error> {
     let sql = match evidence {
         Evidence::ValidKeys => return api::repository::count_valid_keys(store, subject, now).await,

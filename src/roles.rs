@@ -113,7 +113,8 @@ pub struct RunningHub {
 }
 
 impl RunningHub {
-    /// Starts the tasks of a role.
+    /// Starts the background tasks and HTTP listeners of `role` on an opened hub, and returns the handle used to reload or stop
+    /// them.
     pub async fn start(hub: &Arc<Hub>, role: Role) -> Result<Self, Vec<Fault>> {
         let partitions = if role.covers(Role::Router) { hub.config.bus.partitions } else { 0 };
         Self::start_on(hub, role, Arc::new(BulkRuntime::start(partitions)), None).await
@@ -183,7 +184,8 @@ impl RunningHub {
         Ok(running)
     }
 
-    /// Starts the tasks for verifications, settlements and community services.
+    /// Starts the background tasks of the `exchange` role: asset verification queries to providers such as banks, publishing of
+    /// settlements, and community service requests. A provider with an invalid URL or keys is logged and skipped.
     fn start_exchange(&mut self) {
         // Skip only the invalid provider. A fatal error would block every agreement change, including terminations.
         let (providers, faults) = exchange::usable_providers(&self.hub);
@@ -282,8 +284,8 @@ impl RunningHub {
     }
 }
 
-/// Deregisters the process and closes the bus and database by a deadline. A pool waits for all its connections, and one to an
-/// unresponsive server never returns.
+/// Marks this process as cleanly stopped in the database, then closes the bus and the database, giving up at `deadline` (a
+/// second later for the bus). A pool waits for all its connections, and one to an unresponsive server never returns.
 async fn close(hub: &Arc<Hub>, role: Role, deadline: Instant) {
     let deregistered = timeout_at(deadline.into(), Box::pin(Watch::new(hub, role.name()).record_shutdown())).await;
     let (disconnected, closed) = tokio::join!(
@@ -298,7 +300,8 @@ async fn close(hub: &Arc<Hub>, role: Role, deadline: Instant) {
     }
 }
 
-/// Returns the hub configured with its current listen addresses, so that OS-assigned ports stay the same after a reload.
+/// Returns a copy of `hub` whose HTTP and TLS listen settings are the addresses already bound, where given, so that OS-assigned
+/// ports stay the same after a reload.
 fn with_listen_addresses(hub: &Arc<Hub>, (listen, tls_listen): (Option<SocketAddr>, Option<SocketAddr>)) -> Arc<Hub> {
     let mut config = hub.config.clone();
     if let Some(listen) = listen {

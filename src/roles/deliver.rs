@@ -14,7 +14,8 @@ use retention::maintenance;
 use targets::file::FileTarget;
 
 impl RunningHub {
-    /// Starts the delivery workers and lake maintenance. Returns the partners to which this process can deliver.
+    /// Starts a delivery worker for each partner, plus retention and data lake maintenance. Returns the slugs of the partners
+    /// whose workers started. A partner with an invalid URL or keys is skipped, but a lake error fails the call.
     pub(super) async fn start_deliver(&mut self) -> Result<Vec<String>, Vec<Fault>> {
         let (mut faults, mut lakes, mut started) = (Vec::new(), Vec::new(), Vec::new());
         let hub = Arc::clone(&self.hub);
@@ -41,7 +42,9 @@ impl RunningHub {
         if faults.is_empty() { Ok(started) } else { Err(faults) }
     }
 
-    /// Starts the task for a partner's resend requests. It has its own target, so that resends do not wait behind the queue.
+    /// Starts the task that serves a partner's resend requests, and the listener on the folder of a file partner. Resends use
+    /// their own target, with half the rate limit of `live` (the regular delivery channel), so that they do not wait behind the
+    /// queue. Does nothing for the data lake.
     async fn start_resends(&mut self, partner: &Partner, live: &Lane) -> Result<(), Vec<Fault>> {
         if matches!(partner.transport, Transport::Lake) {
             return Ok(());

@@ -45,7 +45,8 @@ impl RunningHub {
         true
     }
 
-    /// Returns the unpaused systems of this process that have a pending reread in `now`.
+    /// Returns the source systems that this process polls, that are not paused, and that have an open reread request (to read
+    /// the source again) in the control state `now`.
     pub(super) fn pending_rereads(&self, now: &ControlView) -> Vec<String> {
         let systems = self.idle.iter().map(|(system, _)| system);
         systems
@@ -54,7 +55,7 @@ impl RunningHub {
             .collect()
     }
 
-    /// Returns whether a system's reread keeps failing.
+    /// Returns whether the requested reread of a source system (reading its data again) keeps failing.
     pub(super) fn is_stalled(&self, system: &str) -> bool {
         self.stalls.get(system).is_some_and(Stall::is_stalled)
     }
@@ -85,7 +86,8 @@ impl RunningHub {
         paused
     }
 
-    /// Waits until the hub is drained in three consecutive checks.
+    /// Waits until the hub has no work left (sources read, replays sent and queues empty) in three consecutive checks, 400 ms
+    /// apart.
     pub async fn wait_until_drained(&self) {
         let mut quiet = 0;
         while quiet < 3 {

@@ -89,7 +89,8 @@ impl RunningHub {
     }
 }
 
-/// Passes the caller's TLS client certificate to the mailbox routes.
+/// Middleware that copies the caller's TLS client certificate, if any, into the request's extensions, where the mailbox (pull
+/// API) routes read it.
 async fn with_certificate(mut request: axum::extract::Request) -> axum::extract::Request {
     let peer = request.extensions().get::<axum::extract::ConnectInfo<Peer>>();
     if let Some(certificate) = peer.and_then(|peer| peer.0.certificate.clone()) {

@@ -19,8 +19,9 @@ const LEFT_UNDONE: Code = Code::new(1049);
 const MAX_FAILED_SEARCHES: u32 = 2;
 
 impl RunningHub {
-    /// Waits until the hub is [drained](Self::drained), has resent lost deliveries, and has run its roles' periodic work
-    /// once. The background loops keep running meanwhile. Returns errors for the work that it gave up on.
+    /// Completes a `serve --once` run: waits until the hub is [drained](Self::drained), has resent lost deliveries, and has run
+    /// supervision, maintenance and retention once, as its role requires. The background loops keep running meanwhile. Returns
+    /// errors for the work that it gave up on.
     pub async fn finish(&self) -> Vec<Fault> {
         let mut left = Vec::new();
         self.wait_until_drained().await;
@@ -71,8 +72,8 @@ impl RunningHub {
             .collect()
     }
 
-    /// Waits until the hub is drained, and returns the systems whose rereads keep failing. A newly requested reread is
-    /// awaited.
+    /// Waits until the hub has no work left, including newly requested rereads of source systems. Returns the names of the
+    /// systems whose rereads are still open because they keep failing.
     async fn wait_for_rereads(&self) -> Vec<String> {
         loop {
             if self.drained().await
@@ -87,8 +88,8 @@ impl RunningHub {
         }
     }
 
-    /// Waits until the regular search has resent all lost deliveries, or returns an error if it keeps failing. A faster
-    /// search would wrongly write off recent deliveries.
+    /// Waits until the periodic search for deliveries lost from their queues has resent them all, and returns `None`. Returns
+    /// an error if that search fails twice. A faster search would wrongly write off recent deliveries.
     async fn wait_for_outstanding(&self) -> Option<Fault> {
         let (before, drained_at) = (self.failed_searches.load(Ordering::Relaxed), clock::millis());
         while self.has_outstanding(drained_at).await {
@@ -106,8 +107,8 @@ impl RunningHub {
         None
     }
 
-    /// Returns whether a hub-generated record from before `before` is still unrouted, or an unpaused receiver has outstanding
-    /// deliveries. Also returns true if the database fails.
+    /// Returns whether a record that the hub itself generated before `before` (Unix milliseconds) is still unrouted, or an
+    /// unpaused partner has unfinished deliveries. Also returns true if the database fails.
     async fn has_outstanding(&self, before: i64) -> bool {
         let Ok(false) = redelivery::has_unrouted(&self.hub.store, before).await else { return true };
         let Ok(waiting) = outstanding::receivers(&self.hub.store).await else { return true };

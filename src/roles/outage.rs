@@ -13,8 +13,8 @@ use runtime::Hub;
 use settings::BusKind;
 
 impl RunningHub {
-    /// Stops the roles but keeps the process alive. If the database file [is gone](is_database_file_gone), this process may hold
-    /// the only copy of the latest changes.
+    /// Stops all background tasks but keeps the process alive, serving health probes and answering other requests with 503. If
+    /// the SQLite file [is gone](is_database_file_gone), this process may hold the only copy of the latest changes.
     pub(super) async fn suspend_roles(&mut self) {
         tracing::error!(code = %db::UNREACHABLE, "the database no longer accepts writes: all roles are suspended until the hub is restarted");
         self.halt().await;

@@ -39,13 +39,14 @@ pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>,
     }
 }
 
-/// Wraps a target in a lane with the partner's rate limit.
+/// Creates the lane (the component that sends one partner's deliveries) for `target`, with the partner's rate limit.
 fn lane_to(partner: &Partner, target: Box<dyn Target>) -> Lane {
     let settings = lane::Settings { rate_per_second: partner.rate_per_second, ..lane::Settings::default() };
     Lane::new(SubscriptionId::new(partner.slug.as_str()), target, settings)
 }
 
-/// Makes a lane retry its batches unchanged, if the partner takes several events in one request.
+/// Makes a partner's delivery `lane` store its batches in the database and retry them unchanged, if the partner's webhook takes
+/// several events per request. `role` (`deliver` or `resend`) keeps the two lanes' batches apart.
 pub(super) fn with_batches(hub: &Hub, partner: &Partner, lane: Lane, role: &str) -> Lane {
     match &partner.transport {
         Transport::Webhook(settings) if settings.batch > 1 => lane.with_batches(hub.store.clone(), role),
@@ -53,7 +54,8 @@ pub(super) fn with_batches(hub: &Hub, partner: &Partner, lane: Lane, role: &str)
     }
 }
 
-/// Builds a partner's target and its batching policy. A lake target is also added to `lakes` for maintenance.
+/// Builds the delivery target for a partner's transport (data lake, mailbox, webhook or files), and the policy for how long to
+/// wait for a batch to fill. A lake target is also added to `lakes` for maintenance.
 pub(super) async fn target(
     hub: &Arc<Hub>,
     partner: &Partner,

@@ -13,7 +13,8 @@ use runtime::{monitor::statistics, persons};
 use targets::identity_subscribers;
 
 impl RunningHub {
-    /// Loads the person index and only then consumes the partitions, so that other routers can serve them in the meantime.
+    /// Starts loading the person index, and a router task for each record partition. The tasks consume only once the index is
+    /// loaded, so that other routers can serve the partitions meanwhile. Returns when it is loaded, or after five seconds.
     async fn start_partitions(&mut self) {
         let (hub, loaded, bulk) = (Arc::clone(&self.hub), self.cancel.child_token(), self.bulk.handle.clone());
         let loaded_signal = loaded.clone();

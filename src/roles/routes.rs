@@ -6,8 +6,8 @@ use api::v1::guard;
 use axum::Router;
 use runtime::Hub;
 
-/// Returns two routers: one with all routes, and one with only the partner-facing routes. Both include `others` (mailboxes
-/// and the intake of pushed records), and they share each partner's rate limit.
+/// Returns two HTTP routers: first one with all routes, then one with only the partner-facing routes. Both include `others`
+/// (mailboxes and the intake of pushed records), and they share each partner's rate limit.
 pub fn routes(hub: Arc<Hub>, others: Router) -> (Router, Router) {
     let partners = api::partner_routes(Arc::clone(&hub)).merge(others);
     let all = api::routes(Arc::clone(&hub)).merge(console::routes(hub)).merge(partners.clone());

@@ -24,7 +24,9 @@ const RESPONSE_RETENTION_MS: i64 = 2 * clock::DAY_MS;
 /// Number of rows deleted per transaction, plus any with the same timestamp as the last one.
 const BATCH_ROWS: u64 = 2_000;
 
-/// Deletes everything that has expired at `now`. A failure in one table does not stop the others.
+/// Deletes the short-lived partner and API data that has expired at `now` (Unix milliseconds), such as nonces, idempotent
+/// responses, delivery copies and mailbox entries. A failure in one table does not stop the others, and the first one is
+/// logged.
 pub async fn delete_expired(store: &Store, now: i64, cancel: &CancellationToken) {
     let (window, copies) = (now - DEDUP_WINDOW_MS, now - COPY_RETENTION_MS);
     // Use the machine clock, as signature checks do.
@@ -58,7 +60,8 @@ async fn in_batches<F: Future<Output = Result<u64, Error>>>(
     Ok(())
 }
 
-/// Deletes expired delivery copies one partner at a time, following the index. Removed partners are included.
+/// Deletes the stored copies of deliveries that have expired at `now` (Unix milliseconds). It works one partner at a time to
+/// follow the database index, and includes partners that were removed from the configuration.
 async fn delete_expired_copies(store: &Store, now: i64, cancel: &CancellationToken) -> Result<(), Error> {
     let (before, requested_before, mut partner) = (now - COPY_RETENTION_MS, now - DEDUP_WINDOW_MS, String::new());
     while let Some(next) = deliveries::next_partner_with_copies(store, &partner).await? {

@@ -35,7 +35,8 @@ pub fn run(hub: Arc<Hub>, lakes: Vec<Arc<LakeTarget>>, cancel: CancellationToken
     })
 }
 
-/// Performs one hourly run of [`run`]. Failures are logged.
+/// Applies the database retention settings once, then records today's sizes of the database, the ledger archive and the data
+/// lakes. Failures are logged.
 pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationToken) {
     match apply_retention(hub, cancel).await {
         Ok(0) => {}
@@ -54,7 +55,8 @@ pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationTo
     }
 }
 
-/// Applies the database retention settings once. Returns the number of ledger rows archived.
+/// Deletes expired dead letters and delivery receipts and archives old rows of the audit ledger, as `[retention]` specifies.
+/// Also deletes the record versions stored by source rereads that have ended. Returns the number of ledger rows archived.
 ///
 /// # Errors
 /// The database or the archive failed.
@@ -106,7 +108,8 @@ pub fn sweep(hub: Arc<Hub>, cancel: CancellationToken) -> BoxFuture<'static, ()>
     })
 }
 
-/// Performs one hourly run of [`sweep`]. Failures are logged.
+/// Removes processed source files older than `retention.files` from the drop folders, if that setting is set. Failures are
+/// logged.
 pub async fn sweep_once(hub: &Hub) {
     let Some(age) = hub.config.retention.files else { return };
     let swept = async {

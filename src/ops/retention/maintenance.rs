@@ -25,7 +25,7 @@ pub fn run(lakes: Vec<Arc<LakeTarget>>, store: Store, cancel: CancellationToken)
     })
 }
 
-/// Performs one of the minutely runs of [`run`]. Failures are logged.
+/// Runs the maintenance of each data lake once, then deletes expired short-lived partner and API data. Failures are logged.
 pub async fn round(lakes: &[Arc<LakeTarget>], store: &Store, cancel: &CancellationToken) {
     for lake in lakes {
         lake.run_maintenance(|| !cancel.is_cancelled(), log_lake_failure).await;

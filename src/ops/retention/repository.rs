@@ -11,7 +11,8 @@ pub(crate) async fn database_bytes(store: &Store) -> Result<i64, Error> {
     Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Stores the size of a storage area on a day.
+/// Stores the size of a storage area (`store`, `archive` or `lake`) on `day`, an ISO date. Replaces any size already stored for
+/// that area and day.
 pub(crate) async fn save_size(store: &Store, day: &str, area: &str, bytes: i64) -> Result<(), Error> {
     let sql =
         "INSERT INTO held (day, what, bytes) VALUES ($1, $2, $3) ON CONFLICT (day, what) DO UPDATE SET bytes = excluded.bytes";
@@ -32,7 +33,7 @@ pub(crate) struct DailySize {
     pub bytes: i64,
 }
 
-/// Returns the sizes recorded since `day`, the oldest first.
+/// Returns the daily sizes of all storage areas from `day` (an ISO date) onward, oldest first.
 pub(crate) async fn sizes_since(store: &Store, day: &str) -> Result<Vec<DailySize>, Error> {
     let sql = "SELECT what, day, bytes FROM held WHERE day >= $1 ORDER BY day";
     let rows = store.read(sql, &[day.into()]).await?;

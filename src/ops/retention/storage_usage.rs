@@ -22,7 +22,8 @@ pub struct StorageUsage {
     pub growth: i64,
 }
 
-/// Records today's sizes of the database and the archive. `lake` is the lake's size, which only its writers know.
+/// Stores today's sizes of the database, the ledger archive and the data lake, and exports them as metrics. `lake` is the
+/// lake's size in bytes, which only its writers know. With `None`, the lake is skipped.
 ///
 /// # Errors
 /// The database failed.

@@ -12,14 +12,15 @@ use model::clock;
 /// Delay between retries.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Writes this process's agreement changes to the ledger. Returns false if the database failed, in which case the caller
-/// should run [`retry_recording`].
+/// Appends to the audit ledger how this process's sharing agreements differ from the terms recorded there. Returns false if the
+/// database failed, in which case the caller should run [`retry_recording`].
 pub async fn record_changes(hub: &Hub) -> bool {
     let written = Box::pin(write(&hub.store, &hub.keys, &hub.agreements, &hub.process.host)).await;
     written.inspect_err(|error| tracing::warn!(%error, "cannot record the agreements in the ledger, will retry")).is_ok()
 }
 
-/// Retries [`record_changes`] until it succeeds or is cancelled.
+/// Retries writing the changes of the sharing agreements to the audit ledger, every five seconds, until it succeeds or is
+/// cancelled.
 pub fn retry_recording(hub: Arc<Hub>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         loop {

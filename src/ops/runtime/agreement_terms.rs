@@ -31,8 +31,9 @@ pub const REMOVED: &str = "removed";
 /// The terms of agreements, by partner slug and agreement ID.
 type Terms = BTreeMap<(String, String), Value>;
 
-/// Returns the partner and terms of the current agreements and of all that the ledger has ever recorded. This chain is never
-/// archived. Terms that were changed or removed before their first day are omitted, because nothing was delivered under them.
+/// Returns (partner slug, terms) for the current sharing agreements and for every version in the audit ledger, whose agreement
+/// chain is never archived. Terms that were changed or removed before their first day are omitted, because nothing was
+/// delivered under them.
 pub async fn all_terms_ever(store: &Store, keys: &Keys, agreements: &Agreements) -> Result<Vec<(String, Value)>, Error> {
     let rows = chains::agreement_entries(store, CHAIN).await?;
     let mut all: Vec<(String, Value)> =
@@ -50,7 +51,8 @@ pub async fn all_terms_ever(store: &Store, keys: &Keys, agreements: &Agreements)
     Ok(all)
 }
 
-/// Appends to the ledger how `agreements` differ from the recorded terms.
+/// Appends an audit ledger entry for each sharing agreement that was added, changed or removed since its terms were last
+/// recorded. `host` names the machine that noticed the change.
 pub async fn write(store: &Store, keys: &Keys, agreements: &Agreements, host: &str) -> Result<(), Error> {
     let current = current_terms(agreements, keys);
     // Check without a lock first, because most starts have nothing to write.
@@ -114,7 +116,8 @@ fn current_terms(agreements: &Agreements, keys: &Keys) -> Terms {
     all
 }
 
-/// Serializes everything that determines what is delivered under an agreement, using the key names of the partner file.
+/// Serializes everything that determines what is delivered under an agreement, using the setting names of the partner file.
+/// `key` lists the fields that identify a deleted record, and `hash` redacts filter values that could identify a person.
 fn terms(partner: &Partner, agreement: &Agreement, key: &[String], hash: &KeyedHash) -> Value {
     let fields: BTreeMap<&str, &str> = agreement.fields.iter().map(|(field, form)| (field.as_str(), form.as_str())).collect();
     let filter: Map<String, Value> =

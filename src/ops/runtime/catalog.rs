@@ -75,21 +75,22 @@ impl HubDefinitions {
         }
     }
 
-    /// Loads only schemas and partners, for commands about receivers. These commands do not wait for adapters or fail because
-    /// of them.
+    /// Loads only the dataset schemas and partner files, and fails if any is invalid. CLI commands about partners use this, so
+    /// that they neither wait for adapters nor fail because of them.
     pub fn of_partners(config: &Config, keys: &Keys) -> Result<Self, Vec<Fault>> {
         let (definitions, faults) = Self::of_good_partners(config, keys)?;
         if faults.is_empty() { Ok(definitions) } else { Err(faults) }
     }
 
-    /// Like [`Self::of_partners`], but ignores errors in other partners' files. If `slug` is not found, the errors are
-    /// returned, since they may explain why.
+    /// Loads the dataset schemas and the valid partner files, for a command about the partner `slug`. Errors in partner files
+    /// are returned only if `slug` is not found, since they may explain why.
     pub fn of_partner(config: &Config, keys: &Keys, slug: &str) -> Result<Self, Vec<Fault>> {
         let (definitions, faults) = Self::of_good_partners(config, keys)?;
         if faults.is_empty() || definitions.agreements.partner(slug).is_some() { Ok(definitions) } else { Err(faults) }
     }
 
-    /// Loads the schemas and the valid partner files, and returns the errors of the others.
+    /// Loads the dataset schemas and the valid partner files, without adapters. The `Ok` value includes the errors of invalid
+    /// or missing partner files. Fails if the schemas or the partner folder cannot be loaded.
     pub fn of_good_partners(config: &Config, keys: &Keys) -> Result<(Self, Vec<Fault>), Vec<Fault>> {
         let registry = registry(config)?;
         let load = |agreement_keys: &AgreementKeys, context: &ValidationContext<'_>| {
@@ -102,7 +103,8 @@ impl HubDefinitions {
     }
 }
 
-/// Loads the valid adapters of `systems` (all, if empty), and returns the errors of the others.
+/// Loads the adapters of the source systems named in `systems` (all, if empty). Returns the valid adapters and the errors of
+/// the invalid ones. With a `registry`, an adapter that writes an incompatible schema version is invalid too.
 pub(super) fn adapters(
     config: &Config,
     systems: &[String],
@@ -121,8 +123,8 @@ pub(super) fn adapters(
     (adapters.into_iter().map(Arc::new).collect(), found)
 }
 
-/// Logs partner file errors and returns the agreements. An invalid file affects only its own partner, whose last valid
-/// version stays in force.
+/// Logs the partner file errors in `faults`, warns if there are no partners, and returns `agreements` unchanged. An invalid
+/// file affects only its own partner, whose last valid version stays in force.
 fn log_and_keep(agreements: Agreements, faults: &[Fault]) -> Agreements {
     log_partner_errors(faults);
     if agreements.partners().is_empty() {
@@ -131,7 +133,7 @@ fn log_and_keep(agreements: Agreements, faults: &[Fault]) -> Agreements {
     agreements
 }
 
-/// Logs the errors of partner files that the hub runs without.
+/// Logs each error found in a partner file, noting that the hub uses the file's last valid version if there is one.
 pub(super) fn log_partner_errors(faults: &[Fault]) {
     for fault in faults {
         tracing::error!(error = %fault, "invalid partner file: its last valid version stays in force, or the partner is unavailable if there is none");
@@ -143,7 +145,8 @@ pub fn registry(config: &Config) -> Result<SchemaRegistry, Vec<Fault>> {
     SchemaRegistry::load(&config.paths.schemas, Arc::new(codes::has))
 }
 
-/// Selects the adapters of `systems`, or all if the list is empty. Fails if a named system has no adapter.
+/// Keeps the adapters of the source systems named in `systems`, or all if the list is empty. Fails if a named system has no
+/// adapter, with an error that points to the configuration `file`.
 pub fn select_adapters(
     adapters: Vec<Arc<AdapterSpec>>,
     systems: &[String],
@@ -183,7 +186,8 @@ pub fn agreements(
     if faults.is_empty() { Ok(agreements) } else { Err(faults) }
 }
 
-/// Loads the agreements from the valid partner files, and returns the errors of the others.
+/// Loads the sharing agreements from the partner files, and returns them with the errors of the invalid files. With
+/// `last_good`, an invalid file is replaced by its last valid copy.
 ///
 /// # Errors
 /// The folder cannot be read, or a partner named in `hub.partners` has no valid file.
@@ -226,7 +230,8 @@ pub(super) fn changed_agreements(
     with_validation_context(config, keys, SecretsPolicy::Required, registry, load).map_err(|fault| vec![fault])
 }
 
-/// Calls `load` with the keys and the validation context for partner files.
+/// Builds the master key for partner keys and the context that partner files are validated against (datasets, fields and
+/// required partners). Calls `load` with both and returns its result.
 fn with_validation_context<T>(
     config: &Config,
     keys: &Keys,

@@ -18,14 +18,16 @@ const FORMER_URL: &str = "CIVILHUB_FORMER_URL";
 pub struct FormerFiles(BTreeMap<String, String>);
 
 impl FormerFiles {
-    /// Reads the copies. Call this before the partners are loaded, because loading overwrites them.
+    /// Reads the last known good copies of the partner files from the data folder. Call this before the partners are loaded,
+    /// because loading overwrites the copies.
     pub fn read(config: &Config) -> Self {
         let files = text_file::tomls(LastKnownGood::in_data(&config.hub.data).folder()).unwrap_or_default();
         let entry = |file: &Path| Some((file.file_stem()?.to_str()?.to_owned(), text_file::read(file).ok()?));
         Self(files.iter().filter_map(|file| entry(file)).collect())
     }
 
-    /// Stores the prefix of every partner that received events before the upgrade. Later calls change nothing.
+    /// Stores the URL prefix that version 0.2 put in the CloudEvents `dataschema` attribute, for every partner that received
+    /// events before the upgrade. Later calls change nothing.
     ///
     /// # Errors
     /// The database failed.
@@ -37,7 +39,8 @@ impl FormerFiles {
         Ok(())
     }
 
-    /// Whether the partner's file lacked `envelope = "standard"`. Without a readable file the URL is assumed, as in all shipped files.
+    /// Returns whether the partner received `dataschema` values without a URL prefix under version 0.2, because its file lacked
+    /// `envelope = "standard"`. Without a readable file it returns false, as for all shipped files.
     fn had_bare_names(&self, config: &Config, partner: &str) -> bool {
         let current = || text_file::read(config.paths.partners.join(format!("{partner}.toml"))).ok();
         let file = self.0.get(partner).cloned().or_else(current).and_then(|text| text.parse::<toml::Table>().ok());
@@ -45,7 +48,8 @@ impl FormerFiles {
     }
 }
 
-/// The prefix as version 0.2 computed it. This must not follow later changes of [`Config::schemas_url`].
+/// Returns the URL prefix of the CloudEvents `dataschema` attribute as version 0.2 computed it. This must not follow later
+/// changes of [`Config::schemas_url`].
 fn former_url(config: &Config) -> String {
     let http = &config.http;
     let configured = config.variable(FORMER_URL).filter(|url| !url.is_empty()).unwrap_or_else(|| http.url.clone());

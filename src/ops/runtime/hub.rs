@@ -59,7 +59,8 @@ pub struct Hub {
 }
 
 impl Hub {
-    /// Opens and migrates the database, connects to the bus and declares its queues.
+    /// Starts a hub: loads its keys and definitions, opens and migrates the database, connects to the bus and declares its
+    /// queues. `file` is the configuration file that `config` came from, if any.
     pub fn open(config: Config, file: Option<&Path>) -> impl Future<Output = Result<Arc<Self>, Vec<Fault>>> {
         Self::open_with(config, file, AT_START)
     }
@@ -151,7 +152,8 @@ fn current_process(config: &Config, keys: &Keys) -> Process {
     }
 }
 
-/// Returns the configured systems (all, if none is named) that have an adapter folder but are not in `loaded`.
+/// Returns the names of the source systems whose adapter failed to load: those in `hub.systems` (all, if it is empty) that have
+/// an adapter folder but are not in `loaded`.
 fn left_out(config: &Config, loaded: &[Arc<AdapterSpec>]) -> Vec<String> {
     let (folder, mut names) = (&config.paths.adapters, config.hub.systems.clone());
     if names.is_empty() {
@@ -183,7 +185,8 @@ pub async fn load_hub_keys(config: &Config) -> Result<Keys, Fault> {
     Keys::load_or_create(&file)
 }
 
-/// Returns whether the database is already bound to a set of keys. Does not create a database.
+/// Returns whether the database at `url` is already bound to a key file, that is, stores a check value of the HMAC key. Does
+/// not create a database.
 async fn has_keys(url: &str) -> Result<bool, db::Error> {
     if sqlite::file(url).is_some_and(|file| !files::text_file::may_be_file(&file)) {
         return Ok(false);
@@ -225,7 +228,8 @@ impl Hub {
     }
 }
 
-/// Creates the person index for CLI commands.
+/// Creates the person index, which matches records to persons, for CLI commands that open no full hub. It uses the matching
+/// model in the policies folder.
 ///
 /// # Errors
 /// The matching model does not fit the linking rules.
@@ -260,8 +264,8 @@ async fn open_bus(config: &Config, keys: &Keys, topology: &Topology) -> Result<A
     })
 }
 
-/// Builds the command that runs this binary as a child process to test suspected poison messages. It gets the same
-/// configuration through file, flag and environment.
+/// Builds the command that runs this binary as a child process to test suspected poison messages. The child gets the same
+/// configuration through file, flag and environment. Returns `None` if the binary's path is unknown.
 fn child(config: &Config, file: Option<&Path>) -> Option<ProbeCommand> {
     let program = std::env::current_exe().ok()?;
     let mut arguments = vec!["probe".to_owned(), "--data".to_owned(), config.hub.data.display().to_string()];

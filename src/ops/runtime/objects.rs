@@ -8,15 +8,16 @@ use ledger::objects::{self, EventIdentity};
 use model::event::{Dataset, objects_of};
 
 impl Hub {
-    /// Returns every object ID that a source record may have, across all versions of its dataset.
+    /// Returns every object ID (the ID that one source record keeps across its changes) that the record with key `subject` in a
+    /// source system may have, across all schema versions of its dataset.
     pub fn objects(&self, system: &str, dataset: &str, subject: &str) -> Vec<String> {
         let source = format!("/systems/{system}");
         let majors = self.later_versions(dataset).into_iter().chain([1]);
         majors.flat_map(|major| objects_of(&source, &format!("{dataset}/v{major}"), subject)).collect()
     }
 
-    /// Returns, for each event, the schema from which its object ID is derived. The database is queried only if a dataset has
-    /// versions after the first.
+    /// Returns, for each event, the ID of the schema version from which its object ID (the ID that a source record keeps across
+    /// its changes) is derived. The database is queried only if a dataset has versions after the first.
     pub async fn object_schemas(&self, events: &[EventIdentity<'_>]) -> Result<Vec<String>, Error> {
         let later: BTreeSet<u32> = events.iter().flat_map(|[_, _, dataset, _]| self.later_versions(dataset)).collect();
         objects::schemas(&self.store, events, &Vec::from_iter(later)).await

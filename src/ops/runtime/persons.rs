@@ -14,7 +14,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Interval between checks for other routers' identity decisions.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Loads the index, signals completion by cancelling `loaded`, and keeps it up to date until cancelled.
+/// Loads the person index into memory, retrying on errors, and signals completion by cancelling `loaded`. Then reads other
+/// routers' identity decisions into the index every ten seconds, until `cancel` fires.
 pub fn run(hub: Arc<Hub>, loaded: CancellationToken, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let log_progress = |done, total| tracing::info!(records = done, batch = total, "loading the person index into memory");

@@ -8,7 +8,8 @@ use db::{Error, RecordProjection, Tx};
 use model::event::Event;
 use settings::keys::Keys;
 
-/// Returns the projections that the router updates from routed records, in the order in which it writes them.
+/// Returns the projections (tables derived from routed records) that the router updates, in write order: disaster reports,
+/// public disclosure notices and community services.
 pub fn registers() -> Arc<[Box<dyn RecordProjection>]> {
     Arc::new([Box::new(Disasters), Box::new(Notices), Box::new(Services)])
 }

@@ -63,9 +63,10 @@ struct PollState {
 }
 
 impl PollState {
-    /// Records a snapshot. Returns `None` unless the files have changed and are stable, and otherwise whether this is the
-    /// confirming second load. A pending confirmation lasts for only one poll, so a file that disappears, returns and disappears
-    /// again starts over.
+    /// Remembers `current` as the latest poll. Returns `None` unless it differs from `evaluated` and equals the previous poll.
+    /// Otherwise returns whether the coming reload is the second one, which confirms a doubtful first.
+    ///
+    /// A pending confirmation lasts for only one poll, so a file that disappears, returns and disappears again starts over.
     fn observe_snapshot(&mut self, current: &FileSnapshot, evaluated: &FileSnapshot) -> Option<bool> {
         let is_stable = *current == std::mem::replace(&mut self.last, current.clone());
         let is_second = std::mem::take(&mut self.needs_confirmation);
@@ -85,8 +86,8 @@ fn is_changed(current: &FileSnapshot, evaluated: &FileSnapshot) -> bool {
 }
 
 impl ReloadWatcher {
-    /// Takes the initial snapshot. Call this before opening the hub, or changes made during startup would be mistaken for
-    /// already loaded.
+    /// Creates a watcher with a snapshot of the current adapter and partner files. Call this before opening the hub, or changes
+    /// made during startup would be mistaken for already loaded.
     pub fn of(config: &Config) -> Self {
         let evaluated = snapshot_files(config);
         Self { adapters: Some(of_adapters(&evaluated, config)), evaluated, is_partial: false }
@@ -98,10 +99,11 @@ impl ReloadWatcher {
         self.adapters = None;
     }
 
-    /// Waits for a change and returns the reloaded hub.
+    /// Waits until the adapter or partner files change, or the database changes which partners get pseudonymous record keys,
+    /// and returns the reloaded hub.
     ///
-    /// A load with errors is repeated once, so that a transient read failure cannot keep an agreement from ending. Neither
-    /// can an error in another file. If errors persist, a partner with an invalid file stays unchanged, an invalid adapter or
+    /// A load with errors is repeated once, so that a transient read failure cannot keep an agreement from ending. Neither can
+    /// an error in another file. If errors persist, a partner with an invalid file stays unchanged, an invalid adapter or
     /// schema keeps all adapters and schemas unchanged, and everything else is applied.
     pub async fn next(&mut self, hub: &Arc<Hub>) -> Arc<Hub> {
         let mut polls = PollState { last: self.evaluated.clone(), needs_confirmation: false };
@@ -145,8 +147,8 @@ impl ReloadWatcher {
     }
 }
 
-/// Returns whether a single load can be trusted: it has no errors and removes no partner. A file may be missing briefly while
-/// an editor saves it, and records routed in that time would bypass the partner.
+/// Returns whether a reload can be applied without reading the files a second time: it has no errors and removes no partner of
+/// `hub`. A file may be missing briefly while an editor saves it, and records routed in that time would bypass the partner.
 fn needs_no_confirmation((reloaded, faults): &ReloadResult, hub: &Hub) -> bool {
     faults.is_empty() && ended(hub, reloaded).is_empty()
 }
@@ -195,8 +197,8 @@ fn entries(folder: &Path) -> Vec<PathBuf> {
     fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
 }
 
-/// Loads the current files into a hub that shares the database, bus and person index. Adapters are not compiled again if they
-/// are `untouched`.
+/// Loads the current schema, adapter and partner files into a new hub that shares the database, bus and person index of `hub`.
+/// If `untouched` (no adapter file changed) and the adapter and schema digests still match, only partner files are loaded.
 fn reload(hub: &Hub, untouched: bool) -> Result<ReloadResult, Vec<Fault>> {
     let digests = digests(hub)?;
     if untouched && MAPPING.iter().all(|part| digests.get(*part) == hub.process.plans.get(*part)) {
@@ -220,7 +222,8 @@ fn reload(hub: &Hub, untouched: bool) -> Result<ReloadResult, Vec<Fault>> {
     Ok((reloaded, faults))
 }
 
-/// Loads the current adapters, and fails if any is invalid. As at startup, only connected systems count.
+/// Loads the current adapters of the source systems in `hub.systems` (all, if empty). Fails if any is invalid or its source
+/// cannot be set up, except for a source that the running hub could not set up either.
 fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>>, Vec<Fault>> {
     let (adapters, faults) = catalog::adapters(&hub.config, &hub.config.hub.systems, Some(registry), catalog::AT_START);
     if !faults.is_empty() {
@@ -250,13 +253,15 @@ pub async fn with_partners_alone(hub: &Arc<Hub>, changed: &Hub) -> Option<Arc<Hu
     Some(Arc::new(reloaded))
 }
 
-/// Reloads only the partner files, if they have changed. Used when adapters or schemas are invalid.
+/// Returns the hub with only its partner files reloaded, for use when adapters or schemas are invalid. Returns `None` if the
+/// partner files are unchanged or cannot be loaded.
 fn partners_alone(hub: &Hub) -> Option<ReloadResult> {
     let digests = digests(hub).ok().filter(|current| current.get(PARTNERS) != hub.process.plans.get(PARTNERS))?;
     with_partners(hub, &digests).ok()
 }
 
-/// Returns the hub with its existing schemas and adapters and the current partner files.
+/// Returns a hub with the existing schemas and adapters and the current partner files, along with the errors of invalid partner
+/// files. Its heartbeat takes the partner files' digest from `digests`.
 fn with_partners(hub: &Hub, digests: &BTreeMap<String, String>) -> Result<ReloadResult, Vec<Fault>> {
     let (agreements, faults) = catalog::changed_agreements(&hub.config, &hub.keys, &hub.registry, &hub.agreements)?;
     let mut reloaded =
@@ -266,7 +271,8 @@ fn with_partners(hub: &Hub, digests: &BTreeMap<String, String>) -> Result<Reload
     Ok((reloaded, faults))
 }
 
-/// Records the time of a partner file change, so that other processes can tell whose files are newer.
+/// Puts the current time in the heartbeat of `reloaded` if its partner files differ from those of `old`, so that other
+/// processes can tell whose files are newer.
 fn stamp_partner_change(reloaded: &mut Hub, old: &Hub) {
     if reloaded.process.plans.get(PARTNERS) != old.process.plans.get(PARTNERS) {
         reloaded.process.plans.insert(db::process::RENEWED.to_owned(), model::clock::millis().to_string());
@@ -282,7 +288,8 @@ fn digests(hub: &Hub) -> Result<BTreeMap<String, String>, Vec<Fault>> {
     Ok(digests)
 }
 
-/// Waits until the database has a different scheme than this process uses, and returns the hub with the stored schemes.
+/// Polls the database until its subject schemes (whether a partner receives a dataset's source keys or pseudonyms) differ from
+/// those this process uses. Returns a hub that uses the stored schemes.
 async fn changed_schemes(hub: Arc<Hub>) -> Arc<Hub> {
     loop {
         match Box::pin(subjects::sync(&hub.store, &hub.keys, &hub.agreements)).await {
@@ -300,8 +307,9 @@ async fn changed_schemes(hub: Arc<Hub>) -> Arc<Hub> {
     }
 }
 
-/// Returns whether the stored schemes require a restart of the roles. Rows for partners unknown to this process do not,
-/// unless they are `Moving`, on which all routers must agree.
+/// Returns whether the `stored` subject schemes (whether a partner receives source keys or pseudonyms) differ from the `used`
+/// ones, which requires a restart of the roles. Rows for partners unknown to this process count only if they are `Moving`, on
+/// which all routers must agree.
 fn schemes_differ(used: &Schemes, stored: &Schemes) -> bool {
     stored.iter().any(|(pair, scheme)| used.get(pair).map_or(*scheme == Scheme::Moving, |used| used != scheme))
 }

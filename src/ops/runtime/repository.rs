@@ -23,7 +23,8 @@ pub(crate) struct HourlyTotals {
     pub delivered: i64,
 }
 
-/// Stores the current totals under `hour`, and deletes the rows before the last one up to `baseline_hour`.
+/// Stores the running totals of received and delivered records under `hour`. Of the rows up to `baseline_hour`, keeps only the
+/// newest. Both parameters are hours since 1970.
 pub(crate) async fn record_hourly_totals(store: &Store, hour: i64, baseline_hour: i64) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     // Store the very first snapshot under the previous hour, so that earlier traffic is not attributed to this one.
@@ -38,7 +39,8 @@ pub(crate) async fn record_hourly_totals(store: &Store, hour: i64, baseline_hour
     tx.commit().await
 }
 
-/// Returns the stored totals before the hour `now` in order, followed by the current totals.
+/// Returns the stored running totals of received and delivered records for the hours before `now` (hours since 1970), oldest
+/// first, followed by the current totals.
 pub(crate) async fn hourly_totals(store: &Store, now: i64) -> Result<Vec<HourlyTotals>, Error> {
     let sql =
         format!("SELECT hour, came, went FROM hourly WHERE hour < $1 UNION ALL SELECT CAST($1 AS BIGINT), {COUNTERS} ORDER BY 1");
@@ -76,7 +78,8 @@ pub(crate) struct RoutedDelivery {
     pub receiver: String,
 }
 
-/// Returns the IDs of those `deliveries` that are in flight: their record is open, and they have no receipt or dead letter.
+/// Returns the IDs of the `deliveries` that are still in flight: reconciliation counts their record as unfinished, and they
+/// have neither a delivery receipt nor a dead letter.
 pub(crate) async fn in_flight(store: &Store, deliveries: &[RoutedDelivery]) -> Result<BTreeSet<String>, Error> {
     let sql = "SELECT value ->> 0 FROM {rows} CROSS JOIN arrival a WHERE a.occurrence = value ->> 2 AND COALESCE(a.open > a.parked, FALSE) \
                AND NOT EXISTS (SELECT 1 FROM receipt r WHERE r.delivery_id = value ->> 0) \

@@ -37,8 +37,8 @@ fn note_panic() {
     *panics = [panics[1], panics[2], Some(Instant::now())];
 }
 
-/// Runs a loop until it returns or is cancelled, and restarts it after each panic. A restarted loop picks up its work from
-/// the database or bus, as after a process restart.
+/// Runs the background loop that `begin` creates until it returns or is cancelled, and creates it again after each panic. A
+/// restarted loop picks up its work from the database or bus, as after a process restart.
 pub async fn run<F: Future<Output = ()>>(cancel: CancellationToken, mut begin: impl FnMut(CancellationToken) -> F) {
     while !cancel.is_cancelled() {
         let work = Box::pin(begin(cancel.clone()));
@@ -50,7 +50,8 @@ pub async fn run<F: Future<Output = ()>>(cancel: CancellationToken, mut begin: i
     }
 }
 
-/// Spawns a self-restarting loop without cancellation. The loop must return by itself once its owner is gone.
+/// Spawns the background loop that `begin` creates, and restarts it after each panic. It cannot be cancelled, so it must return
+/// by itself once the value it serves is dropped.
 pub fn spawn<F: Future<Output = ()> + Send + 'static>(begin: impl Fn() -> F + Send + 'static) {
     tokio::spawn(run(CancellationToken::new(), move |_| begin()));
 }

@@ -26,12 +26,12 @@ use verification::{
     request::{self, RequestOutcome},
 };
 
-/// The number of the fictitious citizens' authorisation.
+/// The document number of the fictitious citizens' authorisation (their signed consent to asset verification).
 const AUTHORISATION_NO: &str = "SQ-SANDBOX-1";
 /// The query kinds that this authorisation allows.
 const ACCOUNTS: [&str; 2] = ["DEPOSIT", "WEALTH"];
-/// The number of their authorisation for all query kinds. It is separate because a stored authorisation cannot change, and a
-/// sandbox may already have the first.
+/// The document number of the fictitious citizens' authorisation for all query kinds. It is separate because a stored
+/// authorisation cannot change, and a sandbox may already have the first.
 const ALL_KINDS_AUTHORISATION_NO: &str = "SQ-SANDBOX-2";
 
 /// The dataset of verification queries. Its events are triggered by verifying a citizen.
@@ -52,7 +52,8 @@ const CITIZENS: [(&str, &str, &str); 10] = [
     ("junk", "冯乱", "220171197001019090"),
 ];
 
-/// Stores the fictitious citizens' authorisation and verifies one of them, so that a first query is waiting for the partner.
+/// Stores the fictitious citizens' consent to asset verification and starts a verification of one citizen, so that a first
+/// asset query is waiting for `partner` in the sandbox.
 ///
 /// # Errors
 /// The database failed.
@@ -69,8 +70,8 @@ pub async fn seed_household(hub: &Hub, partner: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Returns the query kinds that a partner answers, if they include no account kinds and a default query would therefore not
-/// reach it.
+/// Returns the kinds of asset query that `partner` answers, if they include neither `DEPOSIT` nor `WEALTH`, so that a default
+/// sandbox query would not reach it. Otherwise returns `None`.
 fn other_kinds<'a>(hub: &'a Hub, partner: &str) -> Option<&'a [String]> {
     let kinds = hub.agreements.partner(partner)?.answers.as_ref()?.kinds.as_slice();
     let has_accounts = kinds.iter().any(|kind| ACCOUNTS.contains(&kind.as_str()));
@@ -85,8 +86,9 @@ async fn sign(hub: &Hub, no: &str, scope: &[&str]) -> Result<(), Fault> {
     authorisation::submit_synthetic(&hub.books(), &consent).await.map_err(|error| error.fault())?
 }
 
-/// Starts a verification of the citizen whose ID number forces `outcome`, including a query to the partner `by` if it is a
-/// provider. Returns the number of queries. Repeating the request creates nothing new.
+/// Starts an asset verification of the fictitious citizen for whom the simulated banks produce `outcome`, such as `found` or
+/// `slow`. The partner `by` is queried too if it answers asset queries. Returns the number of queries created, which is 0 for a
+/// repeated `request_no`.
 ///
 /// # Errors
 /// The outcome is unknown, or the database failed.
@@ -94,8 +96,9 @@ pub async fn verify(hub: &Hub, outcome: &str, request_no: &str, by: &str) -> Res
     start_verification(hub, outcome, Some(request_no), by, other_kinds(hub, by)).await
 }
 
-/// Starts a verification for the account kinds, through which the simulated banks produce the outcome, plus any extra
-/// `kinds`.
+/// Starts an asset verification of the fictitious citizen for `outcome`, on behalf of the caller `by`. It queries bank
+/// accounts, through which the simulated banks produce the outcome, plus any extra query `kinds`. Returns the number of queries
+/// created, or 0 for a duplicate request.
 async fn start_verification(
     hub: &Hub,
     outcome: &str,
@@ -122,7 +125,8 @@ async fn start_verification(
     }
 }
 
-/// Publishes one example record for each dataset that is pushed to the partner, and a service request if it is a department.
+/// Publishes one sandbox example record for each agreement under which records are pushed to `partner`. A department that
+/// handles community service requests also gets an example request.
 pub async fn records(hub: &Hub, partner: &str) {
     let Some(found) = hub.agreements.partner(partner) else { return };
     for agreement in found.agreements.iter().filter(|agreement| is_pushed(found, agreement)) {
@@ -160,14 +164,14 @@ fn pick_agreement<'a>(partner: &'a Partner, dataset: &str, today: Date) -> Optio
     all.min_by_key(|agreement| (!agreement.is_valid(today), !is_pushed(partner, agreement)))
 }
 
-/// Returns whether records reach the partner under this agreement without a request. This includes a department's service
-/// requests, which community services assign to it.
+/// Returns whether records are pushed to the partner under this agreement, without the partner asking for them. This includes
+/// community service requests that the hub assigns to the partner as the responsible department.
 fn is_pushed(partner: &Partner, agreement: &Agreement) -> bool {
     agreement.when == DisclosureMode::Recorded || agreement.dataset == "service-request" && partner.may(WORK)
 }
 
-/// Publishes an example record into the pipeline, where it is validated, filtered by the agreement and delivered. Returns the
-/// event ID that the partner will see.
+/// Publishes an example record for `agreement` to the bus, from where it is validated, filtered and delivered. `name` makes the
+/// event unique. Returns the event ID that the partner will see, or `None` if no example could be built.
 async fn publish(hub: &Hub, partner: &Partner, agreement: &Agreement, name: &str) -> Option<String> {
     let record = if agreement.when == DisclosureMode::Recorded {
         example(hub, agreement, &partner.codes)
@@ -183,7 +187,8 @@ async fn publish(hub: &Hub, partner: &Partner, agreement: &Agreement, name: &str
     Some(delivered_id(event.id.as_str(), &delivery).to_string())
 }
 
-/// Builds an accepted service request that will be assigned to one of `departments`.
+/// Builds an example community service request with status `ACCEPTED` and request number `name`, for a service that one of
+/// `departments` (department codes) handles. Returns `None` if they handle none.
 fn accepted(departments: &[String], name: &str) -> Option<Value> {
     let item = items::items().iter().find(|item| departments.contains(&item.dept))?;
     let (_, applicant, number) = CITIZENS[0];
@@ -195,7 +200,8 @@ fn accepted(departments: &[String], name: &str) -> Option<Value> {
         "steps": [{ "step": "ACCEPTED", "at": "2017-07-03T09:00:00+08:00" }] }))
 }
 
-/// Loads the dataset's first valid example and adjusts it to match the agreement's filters.
+/// Loads the first valid example record of the agreement's dataset and adjusts it to match the agreement's filters. The first
+/// of the partner's `codes` fills the agreement's `own` field. Returns `None` if the example or a needed code is missing.
 fn example(hub: &Hub, agreement: &Agreement, codes: &[String]) -> Option<Value> {
     let folder = hub.config.paths.schemas.join(&agreement.dataset).join("examples/valid");
     let mut files: Vec<PathBuf> = std::fs::read_dir(folder).ok()?.flatten().map(|entry| entry.path()).collect();
@@ -210,8 +216,8 @@ fn example(hub: &Hub, agreement: &Agreement, codes: &[String]) -> Option<Value> 
     Some(record)
 }
 
-/// Returns the lowest schema version that accepts the record, or else the highest. Later versions are used only where an
-/// adapter asks for them.
+/// Returns the ID of the dataset's lowest schema version that accepts the record, or else its highest, or `None` for an unknown
+/// dataset. Later versions are used only where an adapter asks for them.
 fn version(registry: &SchemaRegistry, dataset: &str, record: &Value) -> Option<String> {
     let versions = registry.versions(&Dataset::from(dataset));
     let fitting = versions.iter().find(|schema| schema.validate(record).is_empty());

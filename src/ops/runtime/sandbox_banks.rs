@@ -19,7 +19,8 @@ pub struct Sandbox {
     pub banks: BTreeMap<String, BankBehaviourSetter>,
 }
 
-/// Builds the error for a name of this `kind` that is not among the `known` ones.
+/// Builds the error "the sandbox has no such `kind`", such as bank or outcome, and lists the `known` names as the expected
+/// values.
 pub(crate) fn unknown(kind: &str, known: &[&str]) -> Fault {
     Fault::new(NOT_TRIGGERED, format!("the sandbox has no such {kind}")).expected(format!("one of {}", known.join(", ")))
 }

@@ -8,7 +8,8 @@ use model::agreements::{
 };
 use settings::keys::Keys;
 
-/// Returns the stored subject schemes, after adding those of new partners and datasets.
+/// Returns the subject schemes (whether a partner receives source keys or pseudonyms) from the database, by partner and
+/// dataset. First stores a scheme for each pair that has none yet.
 pub(super) async fn sync(store: &Store, keys: &Keys, agreements: &Agreements) -> Result<Schemes, Error> {
     let stored = versions::repository::partners::all(store).await?;
     let has_default = |slug: &&str| stored.contains_key(&((*slug).to_owned(), String::new()));

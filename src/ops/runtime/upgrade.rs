@@ -58,7 +58,8 @@ pub struct StepContext<'a> {
     pub index: &'a StoreIndex,
 }
 
-/// Runs the steps that have not yet succeeded on this database.
+/// Runs, in order, the one-time data upgrade steps that have not yet succeeded on this database. If another process is running
+/// a step, waits for it.
 ///
 /// # Errors
 /// The database or a step failed. The next start continues with that step.
@@ -72,7 +73,8 @@ pub fn run(context: StepContext<'_>) -> Pending<'_, ()> {
     })
 }
 
-/// Runs the one step that splits and undos depend on, for commands that open the person index without a hub.
+/// Runs the one-time upgrade step that adds old person merges to the merge log, unless it has already succeeded. Splitting
+/// persons and undoing merges need it, and CLI commands do those without starting a hub.
 ///
 /// # Errors
 /// The database or the step failed.
@@ -85,7 +87,8 @@ pub fn run_for_stewardship<'a>(store: &'a Store, index: &'a StoreIndex) -> Pendi
     })
 }
 
-/// Runs `work` under the step's lease, or waits until another process has finished the step.
+/// Runs `work` as the upgrade step `name`, under a database lease that it keeps renewing, and marks the step finished on
+/// success. While another process holds the lease it waits, and skips `work` if that process finishes the step.
 async fn run_once(store: &Store, name: &str, work: Pending<'_, ()>) -> Result<(), Error> {
     let owner = hex::encode(rand::random::<[u8; 8]>());
     while !repository::lease_upgrade_step(store, name, &owner, LEASE).await? {

@@ -18,7 +18,7 @@ use verification::{providers::ProviderRegistry, storage::VerificationStore};
 use crate::Hub;
 
 impl Hub {
-    /// Returns a handle to all partners' mailboxes.
+    /// Returns a handle to the mailboxes, from which partners pull their deliveries through the API.
     pub fn mailboxes(&self) -> Mailboxes {
         Mailboxes::new(self.store.clone(), self.keys.clone())
     }
@@ -39,7 +39,8 @@ impl Hub {
         systems.chain(receivers).chain(self.queues().iter().map(|queue| (Label::Queue, queue.name())).collect::<Vec<_>>())
     }
 
-    /// Returns the serializer for events that are about to be sent to a partner.
+    /// Returns the serializer for events that are about to be sent to `partner`, set up with the CloudEvents `dataschema`
+    /// prefix that this partner receives.
     ///
     /// # Errors
     /// The database failed.
@@ -47,12 +48,14 @@ impl Hub {
         Box::pin(control::dataschema::attributes(&self.store, &self.agreements, partner)).await
     }
 
-    /// Returns the context of the dispute service.
+    /// Returns the database and keys for working on disputes (claims that a source record is wrong), with no acting officer
+    /// set.
     pub fn disputes(&self) -> disputes::DisputeStore {
         disputes::DisputeStore { store: self.store.clone(), keys: self.keys.clone(), officer: None }
     }
 
-    /// Returns the context of the community services.
+    /// Returns the database, keys and sharing agreements for handling residents' community service requests, with no acting
+    /// officer set.
     pub fn services(&self) -> community::CommunityServices {
         community::CommunityServices {
             store: self.store.clone(),
@@ -85,7 +88,8 @@ impl Hub {
         }
     }
 
-    /// Opens the hub's lake. `options` supplies whatever the settings do not.
+    /// Opens the hub's data lake for writing, with one table per dataset. The batch size, writer ID, storage credentials and
+    /// any configured retention come from the hub and override those in `options`.
     ///
     /// # Errors
     /// As [`LakeTarget::open`].

@@ -34,7 +34,8 @@ fn main() -> io::Result<()> {
     fs::write(out.join("digest.rs"), format!("\"{:016x}\"", hasher.finish()))
 }
 
-/// Collects the files below `folder`. Skips dot files, and golden samples, which only adapter authors need.
+/// Adds the paths of all files below `root`/`folder` to `files`, relative to `root`. Skips dot files, and golden samples, which
+/// only adapter authors need.
 fn collect(root: &Path, folder: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {
     for entry in fs::read_dir(root.join(folder))? {
         let entry = entry?;

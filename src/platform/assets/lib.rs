@@ -27,8 +27,8 @@ const DIGEST: &str = include!(concat!(env!("OUT_DIR"), "/digest.rs"));
 /// An empty partners folder, so that a hub delivers nothing until its operator configures a receiver.
 const EMPTY_PARTNERS: &str = "config/nobody";
 
-/// Points each configured folder that has its default path and does not exist to the embedded equivalent. Missing partners
-/// default to an empty folder.
+/// Points the adapters, schemas and partners paths to the copies embedded in the binary, where the path is the default and its
+/// folder does not exist. Missing partners default to an empty folder.
 ///
 /// # Errors
 /// The embedded files could not be extracted.
@@ -119,7 +119,8 @@ pub fn extract_if_missing(config: &Config) -> Result<(), Fault> {
     below.map_or(Ok(()), |below| extract_below(below).map(drop))
 }
 
-/// Returns the name of the extraction folder, which is unique per user and version of the set.
+/// Returns the name of the temporary folder that the embedded default files are extracted to. It is unique per Unix user and
+/// version of those files.
 fn name() -> String {
     format!("civilhub-{}-{DIGEST}", rustix::process::geteuid().as_raw())
 }
@@ -136,9 +137,10 @@ fn extract_below(folder: &Path) -> Result<PathBuf, Fault> {
     })
 }
 
-/// Returns the extraction folder under `below`, creating it if it is missing or incomplete.
+/// Extracts the embedded default files to a subfolder of `below`, unless a complete copy is already there, and returns that
+/// subfolder.
 ///
-/// Other users can write to `below`, so an existing folder is used only if we own it and nobody else can write to it.
+/// Other users can write to `below`, so this fails if the subfolder is owned or writable by another user.
 fn try_extract(below: &Path) -> io::Result<PathBuf> {
     let user = rustix::process::geteuid().as_raw();
     let root = below.join(name());

@@ -60,7 +60,7 @@ impl Queue {
         }
     }
 
-    /// Parses a queue name as returned by [`Self::name`].
+    /// Parses a queue name as returned by [`Self::name`]. Returns `None` for any other string.
     pub fn parse(name: &str) -> Option<Self> {
         if name == "dead" {
             return Some(Self::Dead);
@@ -119,14 +119,15 @@ pub enum Settle {
 /// The message bus. It is shared behind an `Arc` and reconnects automatically.
 #[async_trait]
 pub trait Bus: Send + Sync {
-    /// Creates the missing queues. Idempotent.
+    /// Creates the queues of `topology` that do not exist yet. Idempotent.
     async fn declare(&self, topology: &Topology) -> Result<(), Error>;
 
     /// Publishes a batch with pipelined confirms. Returns one confirmation per message, in order, within the backend's own
     /// timeout.
     async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm>;
 
-    /// Returns whether a queue stores its part of a batch atomically, so that no message can overtake one that is retried.
+    /// Returns whether this backend stores all messages of a published batch that go to one queue, or none of them. If so, no
+    /// message can overtake an earlier one that is retried.
     fn is_atomic(&self) -> bool {
         false
     }
@@ -146,7 +147,7 @@ pub trait Bus: Send + Sync {
         self.depth(&Queue::Records(0)).await.map(drop)
     }
 
-    /// Returns the reason for the last [`Confirm::Nacked`].
+    /// Returns the error that explains why the bus last rejected a published message with [`Confirm::Nacked`].
     fn refusal(&self) -> Error {
         Error::Blocked("a message was rejected recently".to_owned())
     }

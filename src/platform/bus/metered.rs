@@ -28,7 +28,8 @@ impl SettledCounts {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// Adds to a queue's count: newly settled messages, or counts that were taken but could not be stored.
+    /// Adds `messages` to a queue's count of acknowledged or dead-lettered messages. Callers also use it to put back counts
+    /// that they took but could not store.
     pub fn add(&self, queue: &str, messages: u64) {
         let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match counts.get_mut(queue) {
@@ -46,7 +47,7 @@ pub struct MeteredBus {
 }
 
 impl MeteredBus {
-    /// Wraps `inner`, counting settled messages in `settled`.
+    /// Wraps the bus `inner`. Messages that its consumers acknowledge or dead-letter are counted per queue in `settled`.
     pub fn new(inner: Arc<dyn Bus>, settled: Arc<SettledCounts>) -> Self {
         Self { inner, settled, publishing: PassiveHealth::default() }
     }

@@ -46,21 +46,22 @@ pub enum PublishOutcome {
     TooLarge { limit: usize, remaining: Vec<Ordered> },
 }
 
-/// Publishes a batch, retrying each unconfirmed message and the later ones of its key with exponential backoff. Ends when all
-/// are stored, a message is too large, or `cancel` fires.
+/// Publishes a batch, retrying each unconfirmed message and the later messages with the same ordering key, with exponential
+/// backoff. Ends when all are stored, a message is too large, or `cancel` fires.
 pub async fn publish(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> PublishOutcome {
     StageSpan::new(Stage::Publish).records(batch.len()).run(in_rounds(bus, batch, cancel)).await
 }
 
-/// Like [`publish`], for callers that cannot dead-letter a message. Returns whether all messages were stored.
+/// Publishes a batch with retries like [`publish`], for callers that cannot dead-letter a message. Returns true if all messages
+/// were stored, and false if one is too large or `cancel` fired.
 pub async fn publish_all(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &CancellationToken) -> bool {
     matches!(publish(bus, batch, cancel).await, PublishOutcome::All)
 }
 
-/// Publishes each round once without retries, for callers that retry from an outbox.
+/// Publishes a batch without retries, for callers that retry from an outbox.
 ///
-/// Returns the messages whose confirmation is not in `accepted`, and the later messages of their keys. Those in later rounds are
-/// not sent.
+/// Returns the messages to retry: each one whose confirmation is not in `accepted`, and the later messages with the same
+/// ordering key. Such a later message is not sent if it belongs to a later publishing round.
 pub async fn try_once(bus: &dyn Bus, batch: Vec<Ordered>, accepted: &[Confirm]) -> Vec<Ordered> {
     let mut remaining: Vec<Ordered> = Vec::new();
     for mut round in split_into_rounds(batch) {
@@ -117,7 +118,8 @@ fn messages(batch: &[Ordered]) -> Vec<Message> {
     batch.iter().map(|ordered| ordered.message.clone()).collect()
 }
 
-/// Returns the messages to resend: each one whose confirmation is not in `accepted`, and the later ones of the same key.
+/// Returns the messages of `batch` to resend: each one whose entry in `confirms` is not in `accepted`, and all later messages
+/// with the same ordering key.
 fn unconfirmed(batch: Vec<Ordered>, confirms: &[Confirm], accepted: &[Confirm]) -> Vec<Ordered> {
     let mut failed_keys = FxHashSet::default();
     let mut remaining = Vec::new();

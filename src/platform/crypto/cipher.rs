@@ -18,13 +18,15 @@ impl Cipher {
         Self(UnboundKey::new(&AES_256_GCM, key).ok().map(|key| Arc::new(LessSafeKey::new(key))))
     }
 
-    /// Encrypts with a random nonce. `purpose` is authenticated as associated data, so one kind of value cannot be
-    /// substituted for another. Returns `None` if the plaintext exceeds the cipher's 64 GiB limit.
+    /// Encrypts with a random nonce and returns the base64 of nonce, ciphertext and tag. `purpose` is authenticated as
+    /// associated data, so one kind of value cannot be substituted for another. Returns `None` if the plaintext exceeds the
+    /// cipher's 64 GiB limit.
     pub fn seal(&self, purpose: &[u8], plain: &[u8]) -> Option<String> {
         self.seal_with_nonce(rand::random(), purpose, plain)
     }
 
-    /// Encrypts with the given nonce. The caller must never reuse the nonce for a different plaintext.
+    /// Encrypts `plain` with `nonce`, authenticating `purpose` as associated data. Returns the base64 of nonce, ciphertext and
+    /// tag, or `None` if encryption fails. The caller must never reuse the nonce for a different plaintext.
     pub fn seal_with_nonce(&self, nonce: [u8; NONCE], purpose: &[u8], plain: &[u8]) -> Option<String> {
         let mut sealed = Vec::with_capacity(NONCE + plain.len() + AES_256_GCM.tag_len());
         sealed.extend_from_slice(&nonce);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use aws_lc_rs::{digest, hmac};
 
-/// SHA-256.
+/// Returns the SHA-256 hash of `bytes`.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     to_array(digest::digest(&digest::SHA256, bytes).as_ref())
 }
@@ -15,7 +15,7 @@ pub fn sha256(bytes: &[u8]) -> [u8; 32] {
 pub struct Mac(Arc<hmac::Key>);
 
 impl Mac {
-    /// A key may have any length.
+    /// Prepares an HMAC-SHA-256 key, which may have any length.
     pub fn new(key: &[u8]) -> Self {
         Self(Arc::new(hmac::Key::new(hmac::HMAC_SHA256, key)))
     }

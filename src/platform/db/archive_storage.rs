@@ -10,7 +10,7 @@ pub trait ArchiveStorage: Send + Sync {
 
     async fn get(&self, name: &str) -> std::io::Result<Vec<u8>>;
 
-    /// Returns whether the first part may be written here.
+    /// Returns whether the first file of a new ledger archive may be written to this storage. The default is true.
     async fn may_begin(&self) -> bool {
         true
     }

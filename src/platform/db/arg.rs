@@ -18,7 +18,8 @@ pub enum Arg {
 }
 
 impl Arg {
-    /// Builds the batch parameter for a `{rows}` placeholder, from tuples or single values.
+    /// Builds the SQL parameter that a `{rows}` placeholder expands to a table, with one row for each tuple or single value in
+    /// `rows`.
     pub fn rows(rows: impl IntoIterator<Item = impl Cells>) -> Self {
         Self::Rows(rows.into_iter().collect())
     }
@@ -64,10 +65,10 @@ impl Store {
     }
 }
 
-/// Rewrites `= $n` as `= (SELECT $n)`, so that the query plan does not depend on the value.
+/// Rewrites `= $n` in SQL as `= (SELECT $n)`, so that the query plan does not depend on the parameter's value.
 ///
-/// For a system, partner or day that is newer than its statistics, PostgreSQL estimates one row and compares all of its rows
-/// with the whole batch. For a subquery it uses the average estimate.
+/// For a value newer than its statistics, such as a new source system, partner or day, PostgreSQL estimates one row and
+/// compares all matching rows with the whole `{rows}` parameter. For a subquery it uses the average estimate.
 fn hide_values_from_planner(sql: &str) -> String {
     rows::replace_numbered(sql, " = $", |number| format!(" = (SELECT ${number})"))
 }

@@ -81,8 +81,8 @@ impl From<sqlx::Error> for ConnectError {
     }
 }
 
-/// Opens a connection. With several servers, prefers the primary that a hub would choose, then any writable server, then any
-/// that responds.
+/// Opens a single database connection outside any pool. If `url` lists several servers, prefers the primary that a hub would
+/// choose, then any writable server, then any that responds. `timeout` applies to each server.
 ///
 /// # Errors
 /// No server accepted the connection. The error is the last server's.

@@ -82,7 +82,7 @@ impl Error {
     }
 }
 
-/// Returns the hint for an unreachable database, chosen by the prefix of the reason.
+/// Returns the operator hint for an unreachable database, chosen by how the error `message` begins.
 fn hint_for(message: &str) -> &'static str {
     let hints = [
         (multi_host::UNREADABLE, multi_host::SERVER_LOG_HINT),
@@ -112,7 +112,8 @@ pub(super) fn login_rejection(error: &sqlx::Error) -> Option<&'static str> {
     }
 }
 
-/// Explains an error caused by the URL's TLS settings or certificate files.
+/// Returns an explanation if the connection error was caused by the database URL's TLS settings or certificate files, and
+/// `None` otherwise.
 pub(super) fn unusable(error: &sqlx::Error) -> Option<&'static str> {
     match error {
         sqlx::Error::Configuration(_) | sqlx::Error::Io(_) | sqlx::Error::Tls(_) => {
@@ -185,8 +186,8 @@ fn is_conflict(code: &str) -> bool {
     matches!(code, "40001" | "40P01" | "5" | "517")
 }
 
-/// Returns whether a table, column or permission is missing, which no record can cause. SQLite uses one code for this and
-/// much else, so its English-only message is matched.
+/// Returns whether a database error means that a table, column or permission is missing, which no record's content can cause.
+/// SQLite uses one code for this and much else, so its English-only `message` is matched.
 fn is_missing_object(code: &str, message: &str) -> bool {
     match code {
         "1" => message.starts_with("no such ") || message.starts_with("table ") && message.contains(" has no column named "),

@@ -59,14 +59,15 @@ struct FileIdentity {
 }
 
 impl FileGuard {
-    /// Fails permanently once a file has gone missing. Reads fail too, because a new connection would create an empty file or
-    /// WAL and ruin the recovery.
+    /// Fails if an earlier check found that the SQLite file or its WAL was removed or replaced. This lasts until a restart and
+    /// applies to reads too, because a new connection would create an empty file or WAL and ruin the recovery.
     pub(super) fn ensure_intact(&self) -> Result<(), Error> {
         if self.is_lost.load(Ordering::Acquire) { Err(Error::Unreachable(FILE_GONE.to_owned())) } else { Ok(()) }
     }
 
-    /// Runs before a transaction. Checks the files if the last transaction failed before its check, as on a full disk,
-    /// because the pool may now open a new connection.
+    /// Starts watching the SQLite file and its WAL before the first transaction. Before later ones, checks that both are still
+    /// in place if the previous transaction failed before its own check, as on a full disk, because the pool may now open a new
+    /// connection.
     pub(super) async fn before_transaction(&self, readers: &AnyPool) -> Result<(), Error> {
         self.ensure_intact()?;
         let mut guarded = self.guarded.lock().await;
@@ -77,7 +78,8 @@ impl FileGuard {
         if mem::take(&mut files.is_checked) { Ok(()) } else { self.check_files(files).await }
     }
 
-    /// Checks after a commit that it went to the right files.
+    /// Checks after a commit that the SQLite file and its WAL were not removed or replaced. If they were, this call and all
+    /// later database work fail until a restart.
     pub(super) async fn after_commit(&self) -> Result<(), Error> {
         let mut guarded = self.guarded.lock().await;
         let Some(files) = guarded.as_mut() else { return Ok(()) };
@@ -103,8 +105,8 @@ impl FileGuard {
         self.ensure_intact()
     }
 
-    /// Closes the dedicated connection. Call it after all others, because the last connection checkpoints the WAL and this
-    /// one has the right WAL open.
+    /// Closes the connection that this guard holds to keep SQLite's WAL in place. Call it after closing all other connections,
+    /// because the last one checkpoints the WAL and this one has the right WAL open.
     pub(super) async fn close(&self) {
         let guarded = self.guarded.lock().await.take();
         if let Some(guarded) = guarded {

@@ -129,7 +129,8 @@ pub fn all_pending() -> Vec<MigrationInfo> {
     compare(BTreeMap::new(), None)
 }
 
-/// Measures how far the local clock is ahead, in milliseconds. Times only this query, because the login may take a second.
+/// Returns how many milliseconds the local clock is ahead of the PostgreSQL server's, or `None` if the server's answer is not a
+/// number. Times only this query, because the login may take a second.
 async fn ahead(connection: &mut AnyConnection) -> Result<Option<i64>, ConnectError> {
     let sql = "SELECT CAST(EXTRACT(EPOCH FROM clock_timestamp()) * 1000 AS BIGINT)";
     let before = clock::millis();

@@ -21,7 +21,8 @@ const UNKNOWN_METHOD: [&str; 3] =
     ["unsupported SASL authentication mechanisms", "unsupported authentication method", "(reading Authentication)"];
 
 impl Incompatibility {
-    /// The incompatibility that a connection error stands for, if any.
+    /// Recognizes a connection error caused by a TLS version or authentication method that the driver does not support. Returns
+    /// `None` for any other error.
     pub fn of(error: &sqlx::Error) -> Option<Self> {
         let (cause, phrases) = match error {
             sqlx::Error::Io(_) | sqlx::Error::Tls(_) => (Self::Tls, OLD_TLS),
@@ -32,7 +33,7 @@ impl Incompatibility {
         phrases.iter().any(|phrase| text.contains(phrase)).then_some(cause)
     }
 
-    /// What the operator can do about it.
+    /// Returns advice on how the operator can fix this TLS or authentication mismatch.
     pub fn hint(self) -> &'static str {
         match self {
             Self::Tls => {

@@ -109,7 +109,7 @@ pub struct Store {
 }
 
 impl Store {
-    /// Attaches the storage of the ledger archive.
+    /// Returns this handle with `archive` as the file storage for archived rows of the audit ledger.
     pub fn with_archive(self, archive: Arc<dyn ArchiveStorage>) -> Self {
         Self { archive: Some(archive), ..self }
     }
@@ -125,13 +125,13 @@ impl Store {
         Self { pool: pick(&self.pool), writers: pick(&self.writers), is_high_priority: true, ..self.clone() }
     }
 
-    /// Returns the size for the next batch, at most `limit`. On SQLite it is smaller while [high-priority](Self::high_priority)
-    /// work would be delayed.
+    /// Returns how many records the caller should write in its next transaction, at most `limit`. On SQLite the number is
+    /// smaller while [high-priority](Self::high_priority) work would be delayed by a large batch.
     pub fn batch(&self, limit: usize) -> usize {
         if self.is_high_priority { limit } else { self.writer.batch(limit, Instant::now()) }
     }
 
-    /// Reads outside a transaction.
+    /// Runs a SQL query outside a transaction and returns all its rows. Fails with `Unreachable` after 30 seconds.
     pub fn read<'a>(&'a self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, Vec<Row>> {
         Box::pin(async move {
             self.file_guard.ensure_intact()?;
@@ -202,7 +202,7 @@ impl Store {
         Tx::draft(self.clone())
     }
 
-    /// One write statement in a transaction of its own; returns the number of rows it touched.
+    /// Runs one SQL write statement in a transaction of its own, and returns the number of affected rows.
     pub async fn write(&self, sql: &str, args: &[Arg]) -> Result<u64, Error> {
         let mut tx = self.begin().await?;
         let touched = tx.execute(sql, args).await?;
@@ -210,7 +210,8 @@ impl Store {
         Ok(touched)
     }
 
-    /// Records a disk or connection failure in the write health, and passes the result on.
+    /// Returns `result` unchanged. If it is a disk or connection error, also marks the database as unhealthy for writes, which
+    /// the readiness check reads.
     fn track_write_health<T>(&self, result: Result<T, Error>) -> Result<T, Error> {
         match &result {
             Err(Error::NoRoom(_)) => self.writes.refused(),

@@ -41,8 +41,8 @@ pub fn tables() -> Vec<&'static str> {
     lines.filter_map(|line| line.strip_prefix("CREATE TABLE ")?.split(' ').next()).collect()
 }
 
-/// Returns all migration statements of one backend, each on one line without comments. Trigger bodies are split at their
-/// semicolons.
+/// Returns all migration statements for `database` (`sqlite` or `postgres`), each on one line without comments. Trigger bodies
+/// are split at their semicolons.
 pub(super) fn statements(database: &str) -> Vec<String> {
     let all: String = MIGRATIONS.iter().map(|migration| for_backend(migration.2, database) + "\n").collect();
     let tokens: Vec<&str> = all.lines().flat_map(|line| line.split("--").next().unwrap_or_default().split_whitespace()).collect();
@@ -61,14 +61,15 @@ pub(super) async fn with_progress_log<T>(migrating: impl Future<Output = T>) -> 
     }
 }
 
-/// Adds `COLLATE "C"` to text columns. Function signatures cannot have a collation.
+/// Adds `COLLATE "C"` to the text columns in a migration's SQL. Skips function signatures, which cannot have a collation.
 fn with_c_collation(sql: &str) -> String {
     let has_columns = |line: &str| !line.starts_with("CREATE FUNCTION") && !line.starts_with("--");
     let line = |line: &str| if has_columns(line) { line.replace(" TEXT", " TEXT COLLATE \"C\"") } else { line.to_owned() };
     sql.split_inclusive('\n').map(line).collect()
 }
 
-/// Returns the shared part of a migration plus this backend's sections.
+/// Returns the SQL of a migration for `database` (`sqlite` or `postgres`): the shared part, plus the sections marked for that
+/// backend.
 fn for_backend(sql: &str, database: &str) -> String {
     let mut parts = sql.split("\n-- [");
     let shared = parts.next().unwrap_or_default();

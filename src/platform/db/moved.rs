@@ -9,7 +9,8 @@ use settings::sqlite;
 /// The database could not be moved and nothing was changed, or it has already been moved.
 pub const NOT_MOVED: Code = Code::new(8005);
 
-/// Returns the path of the `.moved` marker file of a SQLite database.
+/// Returns the path of the `.moved` file that marks the SQLite database at `url` as transferred to PostgreSQL, whether or not
+/// it exists. Returns `None` if the URL names no SQLite file.
 pub fn mark(url: &str) -> Option<PathBuf> {
     let file = sqlite::file(url)?;
     // The marker must be found even if the database file is gone.
@@ -18,7 +19,7 @@ pub fn mark(url: &str) -> Option<PathBuf> {
     Some(name.into())
 }
 
-/// Rejects a database that a transfer has marked.
+/// Fails if a `.moved` marker file shows that the SQLite database at `url` was transferred to PostgreSQL.
 ///
 /// # Errors
 /// The database has been moved.

@@ -31,7 +31,8 @@ impl Pack {
         zstd::bulk::compress(&self.0, LEVEL).map_err(|error| Error::Failed(error.to_string()))
     }
 
-    /// Decompresses a pack. Returns `None` if the bytes are not a pack.
+    /// Decompresses a pack (a zstd frame of length-prefixed byte strings). Returns `None` if the bytes are not a valid zstd
+    /// frame.
     pub fn open(compressed: &[u8]) -> Option<Self> {
         compressed.starts_with(&MAGIC).then(|| zstd::stream::decode_all(compressed))?.ok().map(Self)
     }
@@ -49,7 +50,8 @@ impl Pack {
     }
 }
 
-/// Splits items into pack-sized chunks of at most `max_items` items and 1 MiB. An oversized item gets its own chunk.
+/// Splits `rest` into chunks to be compressed together, each with at most `max_items` items and 1 MiB as measured by `length`.
+/// An oversized item gets its own chunk.
 pub fn pack_chunks<T>(mut rest: &[T], max_items: usize, length: fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
     std::iter::from_fn(move || {
         let mut bytes = 0;

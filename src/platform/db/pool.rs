@@ -71,14 +71,16 @@ pub(super) fn with_buffer_shrinking(options: AnyPoolOptions) -> AnyPoolOptions {
     })
 }
 
-/// Splits the PostgreSQL connections into a general pool and one for [high-priority](super::Store::high_priority) work, which
-/// then never waits for a bulk load. One of each is enough, because a transaction never needs a second connection.
+/// Divides the PostgreSQL connection limit into the sizes of two pools: general, then
+/// [high-priority](super::Store::high_priority). The latter gets a third, so its work never waits for a bulk load. One
+/// connection each is enough, because a transaction never needs a second.
 pub(super) fn split_connections(connections: u16) -> [u32; 2] {
     let high_priority = (connections / 3).max(1);
     [connections.saturating_sub(high_priority).max(1), high_priority].map(u32::from)
 }
 
-/// Opens the general and the high-priority PostgreSQL pools.
+/// Opens two PostgreSQL connection pools of the given sizes, and returns them in the same order: general, then high-priority.
+/// The high-priority pool connects on first use.
 pub(super) async fn postgres(server: AnyConnectOptions, [general, high_priority]: [u32; 2]) -> Result<[AnyPool; 2], sqlx::Error> {
     let options = |connections| {
         with_buffer_shrinking(options(connections)).after_connect(|connection, _| Box::pin(setup::session(connection)))

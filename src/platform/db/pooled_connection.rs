@@ -91,8 +91,9 @@ async fn release(mut connection: PoolConnection<Any>, is_open: bool) {
     }
 }
 
-/// Completes when the pool's current server has no statement as old as this wait. Keeps waiting while the server is
-/// unreachable, because a free slot would not help.
+/// Completes once the PostgreSQL server runs no statement as old as this wait, which means that a connection still awaiting a
+/// reply is dead. Checks every five seconds. Keeps waiting while the server is unreachable, because freeing a pool slot would
+/// not help.
 async fn wait_until_dead(pool: AnyPool) {
     let since = Instant::now();
     loop {

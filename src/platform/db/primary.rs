@@ -34,7 +34,7 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(20);
 struct CurrentPrimary {
     /// Its index in the server list.
     chosen: usize,
-    /// Eight hexadecimal digits.
+    /// The PostgreSQL timeline ID, as eight hexadecimal digits. Each promotion increases it.
     timeline: String,
     /// When the primary last changed. Older connections lead to another server.
     since: Instant,
@@ -42,7 +42,8 @@ struct CurrentPrimary {
 
 type Shared = Arc<Mutex<CurrentPrimary>>;
 
-/// Opens two pools of these sizes that always connect to the current primary.
+/// Opens two connection pools of the sizes in `connections` that always connect to the current PostgreSQL primary among `urls`.
+/// Waits up to 20 seconds for a primary, then follows failovers in the background.
 pub(super) async fn pools(urls: &[String], connections: [u32; 2]) -> Result<[AnyPool; 2], sqlx::Error> {
     let server = |url: &String| AnyConnectOptions::from_str(&for_client(url));
     let servers: Vec<AnyConnectOptions> = urls.iter().map(server).collect::<Result<_, _>>()?;
@@ -55,7 +56,8 @@ pub(super) async fn pools(urls: &[String], connections: [u32; 2]) -> Result<[Any
     Ok(pools)
 }
 
-/// Returns the index of the server that a starting hub would choose, if any.
+/// Returns the index in `urls` of the PostgreSQL primary with the newest timeline, which a starting hub would choose. Returns
+/// `None` if no primary responds or a URL is invalid.
 pub(super) async fn find_primary(urls: &[String]) -> Option<usize> {
     sqlx::any::install_default_drivers();
     let probe = |url: &String| AnyConnectOptions::from_str(&for_client(url)).ok().map(ServerProbe::new);
@@ -90,7 +92,8 @@ fn pool(connections: u32, server: AnyConnectOptions, current: &Shared) -> AnyPoo
         .connect_lazy_with(server)
 }
 
-/// Waits for a primary at startup, and returns its index and timeline.
+/// Probes the PostgreSQL servers until one is a primary, and returns its index and timeline ID. Fails after 20 seconds, or at
+/// once if all servers reject the connection permanently.
 async fn wait_for_primary(probes: &mut [ServerProbe]) -> Result<(usize, String), sqlx::Error> {
     let began = Instant::now();
     loop {
@@ -130,7 +133,8 @@ async fn follow(pools: [AnyPool; 2], servers: Vec<AnyConnectOptions>, mut probes
     }
 }
 
-/// Accepts a new connection only if its server is a primary on the newest known timeline.
+/// Fails unless the server of a new connection is a primary whose timeline is not older than the `current` primary's. Then
+/// applies the hub's session settings to the connection.
 async fn admit(connection: &mut AnyConnection, current: &Shared) -> Result<(), sqlx::Error> {
     let timeline = with_probe_timeout(timeline(connection)).await?;
     if timeline.is_empty() {
@@ -179,12 +183,14 @@ fn is_permanent(error: &sqlx::Error) -> bool {
     login_rejection(error).is_some() || unusable(error).is_some() || certificate_rejection(&error.to_string()).is_some()
 }
 
-/// Probes all servers concurrently.
+/// Probes all PostgreSQL servers concurrently and returns each one's timeline ID, in order: empty for a standby, and `None` if
+/// the probe failed.
 async fn probe_all(probes: &mut [ServerProbe]) -> Vec<Option<String>> {
     futures_util::future::join_all(probes.iter_mut().map(ServerProbe::probe)).await
 }
 
-/// Returns the primary with the newest timeline, preferring the current server on a tie.
+/// Returns the index and timeline ID of the primary with the newest timeline, preferring the server at index `chosen` on a tie.
+/// Returns `None` if all servers are standbys or unreachable.
 fn newest(timelines: &[Option<String>], chosen: usize) -> Option<(usize, String)> {
     let primaries = timelines.iter().enumerate().filter_map(|(index, timeline)| Some((index, timeline.as_ref()?)));
     let primaries = primaries.filter(|(_, timeline)| !timeline.is_empty());

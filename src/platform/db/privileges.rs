@@ -48,14 +48,15 @@ impl UserPrivileges {
         })
     }
 
-    /// Adds the connection limit if the user may read it. The hub also runs without it.
+    /// Returns these privileges with the database user's connection limit filled in. It stays `None` if the user may not read
+    /// it, since the hub also runs without it.
     pub(super) async fn with_limits(self, connection: &mut AnyConnection) -> Self {
         let row = sqlx::query(LIMITS).fetch_one(connection).await.ok();
         Self { connections: row.and_then(|row| row.try_get::<i64, _>(0).ok()), ..self }
     }
 
-    /// Returns an error if `processes` pools of `each` connections exceed the limit. A task whose connection is refused waits
-    /// until its timeout, even if pooled connections become free.
+    /// Returns an error if `processes` hub processes with `each` connections apiece would exceed the database user's known
+    /// connection limit. A task whose connection is refused waits until its timeout, even if pooled connections become free.
     pub fn too_few_connections(&self, processes: usize, each: u32) -> Option<Fault> {
         let (allowed, needed) = (self.connections?, i64::try_from(processes).ok()? * i64::from(each));
         let subject = if processes == 1 { "one process opens".to_owned() } else { format!("{processes} processes open") };

@@ -14,7 +14,7 @@ pub const KEYS: &str = "keys";
 /// The key in [`Process::plans`] for the time at which partner files were reloaded.
 pub const RENEWED: &str = "partners.since";
 
-/// Returns the key in [`Process::plans`] that is present if the process can deliver to this partner.
+/// Returns the key that a process puts in its heartbeat ([`Process::plans`]) if it can deliver to the partner with this slug.
 pub fn sends_to(partner: &str) -> String {
     format!("sends.{partner}")
 }
@@ -31,7 +31,8 @@ pub fn routers(mut processes: Vec<Process>, bus: BusKind) -> Vec<Process> {
     processes
 }
 
-/// Returns the digest that a process with these keys reports under [`KEYS`].
+/// Returns a fingerprint of `keys`, derived from the ledger's public signing key. Each process reports it in its heartbeat
+/// under [`KEYS`], so that processes with different keys can be detected.
 pub fn digest_of(keys: &Keys) -> String {
     digest(&hash_of_plans(keys), &format!("{:?}", keys.ledger.verifying_key()))
 }
@@ -41,7 +42,8 @@ pub fn hash_of_plans(keys: &Keys) -> KeyedHash {
     KeyedHash::new(&keys.derive("digests of plans"))
 }
 
-/// Computes a digest for [`Process::plans`] with the hasher from [`hash_of_plans`].
+/// Returns the first 16 hex digits of the keyed hash of `text`, as a configuration digest for a process's heartbeat
+/// ([`Process::plans`]). `hash` comes from [`hash_of_plans`].
 pub fn digest(hash: &KeyedHash, text: &str) -> String {
     let mut digest = hash.hex(text);
     digest.truncate(16);
@@ -49,7 +51,8 @@ pub fn digest(hash: &KeyedHash, text: &str) -> String {
 }
 
 /// Returns whether a value that cannot be decrypted is damaged, and not just encrypted with newer keys. That holds if all
-/// processes of the last day had the keys of `digest`, and its writer must have sent a heartbeat since `sealed_at`.
+/// `processes` of the last day report the key fingerprint `digest`, and `sealed_at` (the encryption time, Unix milliseconds) is
+/// over a minute ago, so its writer has sent a heartbeat since.
 pub fn is_damaged(processes: &[Process], digest: &str, sealed_at: i64) -> bool {
     let digests: Vec<&String> = processes.iter().filter_map(|process| process.plans.get(KEYS)).collect();
     !digests.is_empty() && digests.iter().all(|digests| *digests == digest) && sealed_at < clock::millis() - REDELIVERY_AFTER_MS

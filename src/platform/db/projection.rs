@@ -10,9 +10,11 @@ use crate::{Error, Tx};
 /// record is in every projection even after a crash.
 #[async_trait]
 pub trait RecordProjection: Send + Sync {
-    /// Returns whether this projection wants a dataset's records. It receives no others.
+    /// Returns whether this projection (a table derived from routed records) wants the records of `dataset`. It receives no
+    /// others.
     fn follows(&self, dataset: &str) -> bool;
 
-    /// Applies a batch of dispatched events in order. The last event of an object wins.
+    /// Updates this projection's tables from a batch of routed events, in order, within the router's transaction. If several
+    /// events concern one record, the last wins.
     async fn note(&self, tx: &mut Tx, keys: &Keys, events: &[&Event]) -> Result<(), Error>;
 }

@@ -53,7 +53,8 @@ pub async fn messages_by_queue(tx: &mut Tx) -> Result<BTreeMap<String, u64>, Err
     Ok(rows.iter().map(|row| (row.text(0), u64::try_from(row.int(1)).unwrap_or_default())).collect())
 }
 
-/// Stores samples taken at `at`, and returns the totals of those queues across all processes.
+/// Stores the queue depth samples taken at `at` (Unix milliseconds), adding their settled counts to the running totals. Returns
+/// the updated row of each sampled queue, which covers all processes.
 pub async fn record_queue_samples(tx: &mut Tx, samples: &[QueueSample<'_>], at: i64) -> Result<Vec<QueueDepth>, Error> {
     let rows: Value = samples.iter().map(|one| json!([one.queue, one.messages, one.settled, one.oldest_at])).collect();
     let sql = "INSERT INTO queue_depth (queue, messages, at, settled, oldest_at) \
@@ -66,32 +67,33 @@ pub async fn record_queue_samples(tx: &mut Tx, samples: &[QueueSample<'_>], at: 
     Ok(totals.iter().map(depth).collect())
 }
 
-/// Returns the names of all record queues that have ever been sampled.
+/// Returns the names of all `records.*` queues (the router's input partitions) whose depth has ever been sampled.
 pub async fn record_queue_names(store: &Store) -> Result<Vec<String>, Error> {
     let rows = store.read("SELECT queue FROM queue_depth WHERE queue LIKE 'records.%'", &[]).await?;
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the number of messages in all record queues, as last sampled.
+/// Returns the total number of messages in the `records.*` queues (the router's input), as last sampled.
 pub async fn queued_records(store: &Store) -> Result<u64, Error> {
     let sql = "SELECT COALESCE(CAST(SUM(messages) AS BIGINT), 0) FROM queue_depth WHERE queue LIKE 'records.%'";
     Ok(store.read(sql, &[]).await?.first().map_or(0, |row| u64::try_from(row.int(0)).unwrap_or(0)))
 }
 
-/// Returns when the first record queue was last sampled, or 0 if it never was.
+/// Returns when the depth of the queue `records.0` was last sampled, in Unix milliseconds, or 0 if it never was.
 pub async fn last_queue_sample_at(store: &Store) -> Result<i64, Error> {
     let rows = store.read("SELECT COALESCE(MAX(at), 0) FROM queue_depth WHERE queue = 'records.0'", &[]).await?;
     Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns whether any record queue was sampled after `time`.
+/// Returns whether the depth of any `records.*` queue was sampled after `time` (Unix milliseconds).
 pub async fn record_queues_sampled_after(store: &Store, time: i64) -> Result<bool, Error> {
     let sql = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 LIMIT 1";
     Ok(!store.read(sql, &[time.into()]).await?.is_empty())
 }
 
-/// Returns whether a record queue may hold a message that arrived by `arrived_by`. It may if its sample was taken by
-/// `sampled_by`, too early to show the message, or if its oldest message is that old. Samples taken by `expired_by` are ignored.
+/// Returns whether any `records.*` queue may still hold a message that arrived by `arrived_by`: its oldest message is that old,
+/// or its depth was last sampled by `sampled_by`, too early to show the message. Samples taken by `expired_by` are ignored. All
+/// times are Unix milliseconds.
 pub async fn record_queues_may_hold(store: &Store, expired_by: i64, sampled_by: i64, arrived_by: i64) -> Result<bool, Error> {
     let sql = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 \
                AND (at <= $2 OR messages > 0 AND COALESCE(oldest_at, 0) <= $3)";
@@ -119,7 +121,7 @@ pub async fn lease_upgrade_step(store: &Store, name: &str, owner: &str, length: 
     Ok(store.write(&sql, &[name.into(), owner.into(), millis.into()]).await? == 1)
 }
 
-/// Records that an upgrade step succeeded at `at`.
+/// Marks the one-time data upgrade step `name` as finished at `at` (Unix milliseconds), so that it never runs again.
 pub async fn finish_upgrade_step(store: &Store, name: &str, at: i64) -> Result<(), Error> {
     store.write("UPDATE upgrade_step SET done_at = $2 WHERE name = $1", &[name.into(), at.into()]).await.map(drop)
 }
@@ -130,19 +132,21 @@ pub async fn release_upgrade_step(store: &Store, name: &str, owner: &str) -> Res
     store.write(sql, &[name.into(), owner.into()]).await.map(drop)
 }
 
-/// Records a restore at `at`, after which the file numbers of `day` (`yyyymmdd`) continue above `file_number`.
+/// Records that the database was restored from a backup at `at` (Unix milliseconds). The sequence numbers of files sent to
+/// partners on `day` (`yyyymmdd`) then continue above `file_number`.
 pub(crate) async fn insert_restore(tx: &mut Tx, at: i64, day: &str, file_number: i64) -> Result<(), Error> {
     tx.execute("INSERT INTO restored (at, day, seq) VALUES ($1, $2, $3)", &[at.into(), day.into(), file_number.into()])
         .await
         .map(drop)
 }
 
-/// Returns the time of the last restore.
+/// Returns when the database was last restored from a backup, in Unix milliseconds, or `None` if no restore was recorded.
 pub(crate) async fn last_restore(store: &Store) -> Result<Option<i64>, Error> {
     Ok(store.read("SELECT at FROM restored ORDER BY at DESC LIMIT 1", &[]).await?.first().map(|row| row.int(0)))
 }
 
-/// Returns the highest file number that a restore skipped to on `day`, or 0.
+/// Returns the highest sequence number for partner files that a database restore skipped ahead to on `day` (`yyyymmdd`), or 0
+/// if there was no restore that day.
 pub(crate) async fn skipped_file_number(tx: &mut Tx, day: &str) -> Result<i64, Error> {
     let rows = tx.read("SELECT COALESCE(MAX(seq), 0) FROM restored WHERE day = $1", &[day.into()]).await?;
     Ok(rows.first().map_or(0, |row| row.int(0)))

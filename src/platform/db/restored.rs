@@ -12,7 +12,8 @@ use crate::{Error, Store, Tx, repository};
 const FILES: i64 = 1_000;
 const SECONDS_PER_FILE: i64 = 12;
 
-/// Records a restore, and returns the uncommitted transaction and the restore's time. The caller advances the mailboxes in it.
+/// Records that the database was restored from a backup, and skips today's partner file numbers ahead. Returns the uncommitted
+/// transaction, in which the caller advances the mailbox cursors, and the restore's time in Unix milliseconds.
 ///
 /// # Errors
 /// The database failed. Nothing was changed.
@@ -26,7 +27,7 @@ pub async fn begin_restore(store: &Store) -> Result<(Tx, i64), Error> {
     Ok((tx, at))
 }
 
-/// Returns the time of the last restore, in Unix milliseconds.
+/// Returns when the database was last restored from a backup, in Unix milliseconds, or `None` if no restore was recorded.
 ///
 /// # Errors
 /// The database failed.
@@ -34,7 +35,8 @@ pub async fn last(store: &Store) -> Result<Option<i64>, Error> {
     repository::last_restore(store).await
 }
 
-/// Returns the file number for a day (`yyyymmdd`): `next`, or a higher one if a restore skipped ahead that day.
+/// Returns the sequence number for the next file sent to a partner on `day` (`yyyymmdd`). It is `next`, or higher if a database
+/// restore skipped ahead that day to avoid reusing numbers.
 ///
 /// # Errors
 /// The database failed.

@@ -117,8 +117,8 @@ impl Rows {
     }
 }
 
-/// Rewrites a statement for [`Rows::jsonb`] or JSON text. Fields are addressed by path, because SQLite would build a path
-/// from a bare index for every cell, a third of its cost.
+/// Rewrites `{rows}` and `value ->> n` in SQL for SQLite, where the batch is bound as [`Rows::jsonb`] or JSON text. Fields are
+/// addressed by path, because SQLite would build a path from a bare index for every cell, a third of its cost.
 pub(super) fn over_jsonb(sql: &str) -> String {
     replace_numbered(&sql.replace("{rows}", "jsonb_each($1)"), FIELD, |index| format!("{FIELD}'$[{index}]'"))
 }
@@ -133,8 +133,9 @@ pub(super) fn replace_numbered(sql: &str, mark: &str, with: fn(&str) -> String) 
     })
 }
 
-/// Rewrites a statement for [`Rows::columns`]. The first column is `$1`, and the others follow the statement's own
-/// `parameters`.
+/// Rewrites `{rows}` and `value ->> n` in SQL for PostgreSQL, where the batch is bound as `width` column strings
+/// ([`Rows::columns`]). The first column is `$1`. The others are numbered after `parameters`, the count of the statement's own
+/// parameters.
 pub(super) fn over_columns(sql: &str, width: usize, parameters: usize) -> String {
     let mut rows = String::from("(SELECT ");
     for column in 0..width {
@@ -203,8 +204,8 @@ cells!(numbers i64 u32 usize);
 // A longer row is a tuple of tuples.
 cells!(tuples (A 0 B 1) (A 0 B 1 C 2) (A 0 B 1 C 2 D 3) (A 0 B 1 C 2 D 3 E 4) (A 0 B 1 C 2 D 3 E 4 F 5));
 
-/// Transposes the versions of several objects into rounds: all first versions, then all second versions, and so on. One SQL
-/// statement can change each row only once.
+/// Transposes per-record lists of versions into rounds: every record's first version, then every second version, and so on.
+/// Callers write one round per SQL statement, because a statement can change each row only once.
 pub fn rounds<T>(objects: impl IntoIterator<Item = Vec<T>>) -> Vec<Vec<T>> {
     let mut rounds = Vec::<Vec<T>>::new();
     for versions in objects {

@@ -94,12 +94,13 @@ impl ServerSetup {
         })
     }
 
-    /// Counts the asynchronous standbys too. Some managed servers hide the replication views, and then none are reported.
+    /// Returns this setup with the number of asynchronous standbys filled in. Some managed servers hide the replication views,
+    /// and the number is then 0.
     pub(super) async fn with_standbys(self, connection: &mut AnyConnection) -> Self {
         Self { async_standbys: sqlx::query_scalar(ASYNC_STANDBYS).fetch_one(connection).await.unwrap_or(0), ..self }
     }
 
-    /// Returns the collation for new tables.
+    /// Returns the text collation for new tables: that of the hub's existing tables, or byte order if there are none.
     pub(super) fn order(&self) -> TextCollation {
         self.tables.unwrap_or(TextCollation::Bytes)
     }

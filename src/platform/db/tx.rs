@@ -124,7 +124,7 @@ impl Tx {
         })
     }
 
-    /// Reads inside the transaction; also for `… RETURNING`.
+    /// Runs a SQL statement inside the transaction and returns its rows. Also use it for writes with `RETURNING`.
     pub fn read<'a>(&'a mut self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, Vec<Row>> {
         Box::pin(async move {
             let query = bind(&self.store, sql, args);
@@ -133,8 +133,9 @@ impl Tx {
         })
     }
 
-    /// Records a failure in the write health. Closes a read-only session, which would stay read-only after the database
-    /// becomes writable or its address moves to the primary.
+    /// Returns `result` unchanged, and on a disk or connection error marks the database as unhealthy for writes. Closes a
+    /// read-only PostgreSQL session, which would stay read-only after the database becomes writable or its address moves to the
+    /// primary.
     pub(super) fn track_failure<T>(&mut self, result: Result<T, Error>) -> Result<T, Error> {
         if matches!(&result, Err(Error::Unreachable(why)) if why == READ_ONLY)
             && let Some(ActiveTransaction { inner: BackendTransaction::Postgres(pooled), .. }) = self.running()

@@ -18,8 +18,9 @@ use model::clock;
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 impl Store {
-    /// Opens half of the connections for [high-priority](Self::high_priority) work. The other slots stay free for callers, which
-    /// report the error if the server is unavailable.
+    /// Opens half of the PostgreSQL connections reserved for [high-priority](Self::high_priority) work in advance, ignoring
+    /// errors. The other slots stay free for callers, which report the error if the server is unavailable. Does nothing on
+    /// SQLite.
     pub async fn open_reserve(&self) {
         let Some(pool) = &self.reserved else { return };
         let wanted = pool.options().get_max_connections() / 2;
@@ -29,7 +30,8 @@ impl Store {
         }
     }
 
-    /// Runs [`Self::open_reserve`] every second until cancelled.
+    /// Keeps half of the high-priority PostgreSQL connections open, by running [`Self::open_reserve`] every second until
+    /// cancelled.
     pub async fn keep_reserve(self, cancel: CancellationToken) {
         while !cancel.is_cancelled() {
             cancel.run_until_cancelled(self.open_reserve()).await;

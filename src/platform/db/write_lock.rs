@@ -36,8 +36,8 @@ pub(super) struct WriteLock {
 }
 
 impl WriteLock {
-    /// Acquires the write lock. A high-priority caller waits only for the running transaction, because the others yield and queue
-    /// again.
+    /// Acquires the lock for SQLite's single writer. A `high_priority` caller waits only for the running transaction, because
+    /// normal callers yield to it and queue again, for up to 50 ms.
     pub(super) async fn acquire(&self, high_priority: bool) -> WriteGuard {
         if high_priority {
             *self.last_high_priority.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
@@ -57,7 +57,8 @@ impl WriteLock {
         }
     }
 
-    /// Returns the batch size allowed now, at most `limit`.
+    /// Returns how many records one transaction may write: `limit`, or at most 512 if a high-priority transaction arrived in
+    /// the ten seconds before `now`.
     pub(super) fn batch(&self, limit: usize, now: Instant) -> usize {
         let last = *self.last_high_priority.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_some_and(|last| now.saturating_duration_since(last) < HIGH_PRIORITY_WINDOW) {

@@ -20,7 +20,7 @@ use urls::redact::without_passwords;
 pub struct Code(u16);
 
 impl Code {
-    /// A new code; `number` is unique in the crate (a test checks it, and that `docs/errors.md` has it).
+    /// Creates the error code `CH-<number>`. A test checks that the number is unique and documented in `docs/errors.md`.
     pub const fn new(number: u16) -> Self {
         Self(number)
     }

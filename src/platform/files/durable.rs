@@ -47,7 +47,7 @@ pub fn write(folder: &Path, name: &str, bytes: &[u8]) -> io::Result<()> {
     flush_folder(folder)
 }
 
-/// Moves a file into a shared directory unless the target name exists. Returns whether it was moved.
+/// Moves the file `from` to `to` without overwriting. Returns false, and moves nothing, if `to` already exists.
 pub fn rename_if_free(from: &Path, to: &Path) -> io::Result<bool> {
     match renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE) {
         Ok(()) => Ok(true),
@@ -88,8 +88,8 @@ pub fn is_same_file(one: &Metadata, other: &Metadata) -> bool {
     (one.dev(), one.ino()) == (other.dev(), other.ino())
 }
 
-/// Appends a short suffix to a file name. A name that would become too long is shortened in the middle, because patterns
-/// match its start and end.
+/// Appends the short suffix `ending` to a file name. A name that would exceed 255 bytes is shortened in the middle, because
+/// file patterns match its start and end.
 pub fn with_suffix(name: &str, ending: &str) -> String {
     let excess = (name.len() + ending.len()).saturating_sub(MAX_NAME_BYTES);
     if excess == 0 {

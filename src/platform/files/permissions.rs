@@ -64,8 +64,8 @@ pub fn check_sqlite_access(file: &Path) -> Option<Fault> {
     })
 }
 
-/// Sets the umask so that new files are private. If the lake is a separate directory that others may read, new files allow
-/// the same. The data directory stays protected by its own permissions.
+/// Sets the umask so that new files are private. If the data lake's directory `lake` is outside `data` and open to group or
+/// others, new files get the same access. The data directory stays protected by its own permissions.
 pub fn set_umask(data: &Path, lake: &Path) {
     let lake = rebase_path(data, lake);
     let shared = if lake.starts_with(data) { 0 } else { fs::metadata(lake).map_or(0, |lake| lake.mode() & 0o077) };
@@ -125,10 +125,10 @@ pub fn folder_in(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Creates the data directory, or removes group and other permissions from it and its direct children.
+/// Creates the private data directory, or removes group and other permissions from it and its direct children.
 ///
-/// Drop folders keep their permissions. If other users write to them, the data directory stays traversable but cannot be
-/// listed.
+/// The drop folders under `inbox`, where source systems put files, keep their permissions. If other users write to them, the
+/// data directory stays traversable but cannot be listed.
 pub fn secure_data_dir(data: &Path, inbox: &Path) -> io::Result<()> {
     if !data.is_dir() {
         return fs::DirBuilder::new().recursive(true).mode(0o700).create(data);
@@ -150,7 +150,8 @@ fn unless_read_only(error: io::Error) -> io::Result<()> {
     if error.kind() == io::ErrorKind::ReadOnlyFilesystem { Ok(()) } else { Err(error) }
 }
 
-/// Returns whether a user other than the data directory's owner can write to a drop folder.
+/// Returns whether a user other than the owner of `data` can write to `inbox` or one of its direct children, the folders where
+/// source systems drop files.
 fn is_used_by_others(data: &Path, inbox: &Path) -> bool {
     let Ok(owner) = fs::metadata(data).map(|metadata| metadata.uid()) else { return true };
     let others = |path: &Path| fs::metadata(path).is_ok_and(|one| one.uid() != owner || one.mode() & 0o022 != 0);

@@ -73,21 +73,22 @@ pub fn line_column(text: &str, byte: usize) -> (u64, usize) {
     (before.matches('\n').count() as u64 + 1, before.chars().rev().take_while(|c| *c != '\n').count() + 1)
 }
 
-/// Sets an error's 1-based line. Adds a hint if that line has full-width punctuation, which parsers do not point out and
-/// people hardly notice.
+/// Returns `fault` with its line set to `row` (1-based). Adds a hint if that line of `text` has full-width punctuation, which
+/// parsers do not point out and people hardly notice.
 pub fn at_line(fault: Fault, text: &str, row: u64) -> Fault {
     let line = (1u64..).zip(text.lines()).find(|(number, _)| *number == row);
     let fault = fault.at_row(row);
     if line.is_some_and(|(_, line)| is_mistyped(line)) { fault.hint(FULL_WIDTH_HINT) } else { fault }
 }
 
-/// Like [`at_line`], for the line of a TOML parse error.
+/// Returns `fault` with the line of `text` at which the TOML parse `error` occurred, and a hint if that line has full-width
+/// punctuation.
 pub fn at_toml(fault: Fault, text: &str, error: &toml::de::Error) -> Fault {
     at_line(fault, text, line_column(text, error.span().map_or(0, |span| span.start)).0)
 }
 
-/// Like [`at_line`], for a JSON parse error. After a missing closing quote, the parser reports the next line, which is
-/// corrected here.
+/// Returns `fault` with the line of `text` at which the JSON parse `error` occurred, and a hint if that line has full-width
+/// punctuation. After a missing closing quote, the parser reports the next line, which is corrected here.
 pub fn at_json(fault: Fault, text: &str, error: &serde_json::Error) -> Fault {
     at_line(fault, text, error.line().saturating_sub(usize::from(error.column() == 0)).max(1) as u64)
 }
@@ -140,7 +141,7 @@ pub fn may_be_file(path: &Path) -> bool {
     may_be(path, fs::Metadata::is_file)
 }
 
-/// Like [`may_be_file`], for directories.
+/// Like `is_dir`, but also true on a disk error, so that the following read reports it. False if permission is denied.
 pub fn may_be_folder(path: &Path) -> bool {
     may_be(path, fs::Metadata::is_dir)
 }

@@ -26,7 +26,8 @@ pub fn parameters(url: &str) -> impl Iterator<Item = (&str, &str)> {
     query.split('&').filter_map(|pair| pair.split_once('='))
 }
 
-/// Returns an error for each TLS option in `url` that would be ignored. No value is quoted, because it may hold a password.
+/// Returns an error for each TLS option in a database or broker `url` that the client would ignore. `setting` names the URL's
+/// origin in the message. No value is quoted, because it may hold a password.
 pub fn check(setting: &str, url: &str) -> Vec<Fault> {
     check_url(setting, url, &std::env::var("PGSSLMODE").unwrap_or_default())
 }

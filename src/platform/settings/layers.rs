@@ -31,8 +31,8 @@ pub(super) fn merged(file: Option<&Path>) -> Result<config::Config, Vec<Fault>> 
     merge_over(&[DEFAULTS, &derived_defaults(&merge_over(&[])?)])
 }
 
-/// Returns derived defaults as TOML. `bus.prefetch` is kept at twice `router.batch`, so that the next batch arrives while the
-/// router processes one.
+/// Returns, as TOML, a default for whichever of `bus.prefetch` and `router.batch` is unset when the other is set. The prefetch
+/// is kept at twice the batch size, so that the next batch arrives while the router processes one.
 fn derived_defaults(explicit: &config::Config) -> String {
     let number = |key: &str| explicit.get::<u64>(key).ok();
     match (number("router.batch"), number("bus.prefetch")) {

@@ -74,12 +74,13 @@ impl Config {
         if self.store.url.is_empty() { sqlite::url(&self.hub.data.join("hub.db")) } else { self.store.url.clone() }
     }
 
-    /// Folder or URL of the lake, with the default filled in.
+    /// Returns the folder or URL of the data lake: `lake.url`, or by default `lake` in the data directory.
     pub fn lake_url(&self) -> String {
         if self.lake.url.is_empty() { self.hub.data.join("lake").display().to_string() } else { self.lake.url.clone() }
     }
 
-    /// Folder or URL of the archive, with the default filled in.
+    /// Returns the folder or URL of the audit ledger's archive: `retention.archive`, or by default `archive` in the data
+    /// directory.
     pub fn archive_url(&self) -> String {
         let Retention { archive, .. } = &self.retention;
         if archive.is_empty() { self.hub.data.join("archive").display().to_string() } else { archive.clone() }
@@ -103,7 +104,8 @@ impl Config {
         (self.keys.file, self.paths.inbox) = (PathBuf::new(), PathBuf::new());
     }
 
-    /// See [`variable`].
+    /// Returns the value of a variable that a configuration file refers to, from the `[env]` section or else the process
+    /// environment. Returns `None` if neither sets it.
     pub fn variable(&self, name: &str) -> Option<String> {
         variable(&self.env, name)
     }

@@ -40,15 +40,16 @@ fn misplaced_passwords(values: &config::Value, file: Option<&Path>) -> Vec<Fault
 }
 
 impl Config {
-    /// Reads all layers. `data` is the `--data` flag.
+    /// Loads and validates the configuration from the defaults, the optional `file` and the `CIVILHUB__` variables. `data` is
+    /// the `--data` flag, which overrides `hub.data`. Unknown keys are errors.
     pub fn load(file: Option<&Path>, data: Option<&Path>) -> Result<Self, Vec<Fault>> {
         let merged = merged(file)?;
         let faults = unknown::faults(&merged, file);
         if faults.is_empty() { Self::read(merged.cache, file, data) } else { Err(faults) }
     }
 
-    /// Loads the configuration while ignoring unknown keys, and returns it together with all errors. Used to diagnose a hub
-    /// that cannot start.
+    /// Loads the configuration while ignoring unknown keys, to diagnose a hub that cannot start. Returns it together with all
+    /// errors. The configuration is `None` if there are errors other than unknown keys.
     pub fn load_known(file: Option<&Path>, data: Option<&Path>) -> (Option<Self>, Vec<Fault>) {
         let merged = match merged(file) {
             Ok(merged) => merged,

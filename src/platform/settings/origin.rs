@@ -47,7 +47,8 @@ pub struct Entry {
     pub from: Option<String>,
 }
 
-/// Returns all effective settings, sorted by key.
+/// Returns every effective setting with its redacted value and its origin (default, file, environment or flag), sorted by key.
+/// `file` is the configuration file, and `data` is the `--data` flag.
 pub fn entries(file: Option<&Path>, data: Option<&Path>) -> Result<Vec<Entry>, Vec<Fault>> {
     let merged = merged(file)?;
     let faults = unknown::faults(&merged, file);

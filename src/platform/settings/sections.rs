@@ -97,7 +97,8 @@ pub struct Paths {
 }
 
 impl Paths {
-    /// Points default paths that are missing from the working directory to their counterparts in `folder`.
+    /// Points each default `[paths]` folder that is missing from the working directory to its counterpart in `folder`, if that
+    /// exists.
     ///
     /// The working directory may be inaccessible, such as root's after `sudo -u`. Reading a policy there would fail, so the
     /// policy path then always moves to `folder`, where a missing policy falls back to the built-in one.

@@ -29,8 +29,8 @@ pub fn file(url: &str) -> Option<PathBuf> {
     percent_decode_str(path).decode_utf8().ok().map(|path| PathBuf::from(&*path))
 }
 
-/// Returns the path at which version 0.1 created the database instead of `missing`, if it exists. That version
-/// parsed the path as a URL without escaping it.
+/// If the SQLite file `missing` does not exist, returns the path at which version 0.1 created it by mistake, provided that a
+/// file is there. That version parsed the path as a URL without escaping it.
 pub(super) fn misplaced(missing: &Path) -> Option<PathBuf> {
     let parsed = ::url::Url::parse(&format!("sqlite://{}", missing.display())).ok()?;
     // The order matters: usually both paths are the same file, which another process may be creating.

@@ -7,7 +7,8 @@ use config::{Value, ValueKind};
 use super::{BAD_CONFIG, DEFAULTS};
 use errors::Fault;
 
-/// Returns an error for each key that does not exist in the defaults.
+/// Returns an error for each section or key of the merged configuration that the default configuration does not have,
+/// suggesting the closest known name. Keys in `[env]` are not checked.
 pub(super) fn faults(merged: &config::Config, file: Option<&Path>) -> Vec<Fault> {
     let known: toml::Table = toml::from_str(DEFAULTS).unwrap_or_default();
     let mut faults = Vec::new();

@@ -46,7 +46,8 @@ impl QueueAges {
         self.0.get(queue).map(|history| history.oldest_at)
     }
 
-    /// Records a sample and returns the age of the oldest message. Zero for an empty queue.
+    /// Adds a depth sample to the history of `queue`, and returns the estimated age of its oldest message. Zero for an empty
+    /// queue.
     pub fn record_sample(&mut self, queue: &str, sample: DepthSample) -> Duration {
         let history = self.0.entry(queue.to_owned()).or_insert_with(|| ArrivalHistory::begin(sample));
         history.add_sample(sample);
@@ -55,7 +56,8 @@ impl QueueAges {
 }
 
 impl ArrivalHistory {
-    /// Starts tracking a queue. All messages in it count as being as old as the previously known oldest one.
+    /// Starts a queue's arrival history from its first depth sample. All messages already in the queue count as having arrived
+    /// at `sample.oldest_at`, or now if that is unknown.
     fn begin(sample: DepthSample) -> Self {
         let at = sample.oldest_at.unwrap_or(sample.now).min(sample.now);
         let total = sample.settled.saturating_add_unsigned(sample.depth);

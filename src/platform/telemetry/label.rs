@@ -37,7 +37,7 @@ pub enum Label {
 }
 
 impl Label {
-    /// As shown on `/metrics`.
+    /// Returns the label's name as shown on `/metrics`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::System => "system",
@@ -62,7 +62,8 @@ pub const OTHER: &str = "other";
 /// The slugs allowed as label values, with the labels that each is valid for. A system may also be a partner.
 static REGISTERED: RwLock<BTreeMap<String, Vec<Label>>> = RwLock::new(BTreeMap::new());
 
-/// Registers configured slugs as allowed label values. Called when a hub starts.
+/// Allows the configured names of source systems, partners and queues as metric label values. Any other name is reported as
+/// `other`. Called when a hub starts.
 pub fn register_slugs(slugs: impl IntoIterator<Item = (Label, String)>) {
     let mut registered = REGISTERED.write().unwrap_or_else(PoisonError::into_inner);
     for (label, slug) in slugs {
@@ -73,7 +74,8 @@ pub fn register_slugs(slugs: impl IntoIterator<Item = (Label, String)>) {
     }
 }
 
-/// Unregisters slugs that were removed from the configuration, whose gauges will not be updated again.
+/// Removes source system, partner or queue names that left the configuration from the allowed metric label values. Their
+/// gauges, which will not be updated again, are then no longer exported.
 pub fn forget(slugs: impl IntoIterator<Item = (Label, String)>) {
     let mut registered = REGISTERED.write().unwrap_or_else(PoisonError::into_inner);
     for (label, slug) in slugs {
@@ -84,7 +86,8 @@ pub fn forget(slugs: impl IntoIterator<Item = (Label, String)>) {
     registered.retain(|_, labels| !labels.is_empty());
 }
 
-/// Returns whether the label `name` has a slug value that is no longer registered.
+/// Returns whether `name` is the `system`, `subscription` or `queue` metric label and its value `text` is no longer in the
+/// configuration. The value `other` never counts.
 pub(super) fn is_forgotten(name: &str, text: &str) -> bool {
     let is_named = |labels: &[Label]| labels.iter().any(|label| label.name() == name);
     is_named(&[Label::System, Label::Subscription, Label::Queue])
@@ -105,27 +108,28 @@ impl LabelValue {
         Self { label, text: value.to_owned() }
     }
 
-    /// The label of a system.
+    /// Creates the `system` metric label for a source system. An unregistered name becomes `other`.
     pub fn system(system: &System) -> Self {
         Self::slug(Label::System, system.as_str())
     }
 
-    /// The label of a receiver.
+    /// Creates the `subscription` metric label for a partner that receives deliveries. An unregistered name becomes `other`.
     pub fn subscription(subscription: &SubscriptionId) -> Self {
         Self::slug(Label::Subscription, subscription.as_str())
     }
 
-    /// The label of a queue, by its name.
+    /// Creates the `queue` metric label for a queue name. An unregistered name becomes `other`.
     pub fn queue(name: &str) -> Self {
         Self::slug(Label::Queue, name)
     }
 
-    /// The label of an error.
+    /// Creates the `code` metric label for an error code, as `CH-nnnn`.
     pub fn code(code: Code) -> Self {
         Self { label: Label::Code, text: code.to_string() }
     }
 
-    /// The label of a rule: its id comes from the rule's file, never from data.
+    /// Creates the `rule` metric label for a supervision (fraud detection) rule. Its `id` comes from the rule's file, never
+    /// from data.
     pub fn rule(id: &str) -> Self {
         Self { label: Label::Rule, text: id.to_owned() }
     }

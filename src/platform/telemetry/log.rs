@@ -159,7 +159,8 @@ impl CollectedFields {
         }
     }
 
-    /// Records a numeric field, redacting it if it looks like a personal number.
+    /// Adds a numeric or boolean log field if its name is on the allow-list. A value that looks like an ID, bank card or mobile
+    /// number is redacted.
     fn number(&mut self, name: &'static str, number: Value) {
         let text = number.to_string();
         if !ALLOWED.contains(&name) {
@@ -191,7 +192,8 @@ impl Visit for CollectedFields {
     }
 }
 
-/// Makes a text a single line of bounded length without personal numbers. If `quoting` is set, also redacts quoted strings.
+/// Prepares text for a log line: replaces control characters, truncates to 2,000 characters, and redacts ID, bank card and
+/// mobile numbers. If `quoting` is set, also redacts text in double quotes.
 fn clean(text: &str, quoting: bool) -> String {
     let short: String = text.chars().take(MAX_FIELD_CHARS).map(|c| if c.is_control() { ' ' } else { c }).collect();
     // A number cut off by truncation would no longer be recognised, so drop it.

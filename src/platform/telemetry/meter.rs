@@ -50,7 +50,8 @@ fn meters() -> &'static Meters {
     METERS.get_or_init(|| Meters::new(SdkMeterProvider::builder()))
 }
 
-/// Creates the meter from a provider builder that has further readers. Returns false if the meter is already in use.
+/// Creates the process-wide OpenTelemetry meter from the provider that `builder` configures, such as one with an OTLP exporter.
+/// The Prometheus exporter is always added. Returns false, and changes nothing, if the meter already exists.
 pub(super) fn init(builder: impl FnOnce() -> MeterProviderBuilder) -> bool {
     let mut is_first = false;
     METERS.get_or_init(|| {
@@ -60,7 +61,7 @@ pub(super) fn init(builder: impl FnOnce() -> MeterProviderBuilder) -> bool {
     is_first
 }
 
-/// Blocks until the readers given to [`init`] have exported the current values.
+/// Blocks until the metric exporters given to [`init`], such as the OTLP exporter, have sent the current values.
 pub(super) fn flush() {
     if let Some(provider) = METERS.get().and_then(|meters| meters.provider.as_ref()) {
         let _ = provider.force_flush();

@@ -16,7 +16,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// As Prometheus calls it.
+    /// Returns the metric type's name in Prometheus: `counter`, `gauge` or `histogram`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Counter => "counter",
@@ -109,7 +109,7 @@ metrics! {
     StartTime = Gauge "process_start_time_seconds" [] "Unix time in seconds at which the process started collecting metrics";
 }
 
-/// The table of all metrics for the documentation.
+/// Returns a Markdown table of all metrics with their types, labels and help texts, for `docs/telemetry.md`.
 pub fn table() -> String {
     let mut table = "| metric | kind | labels | what it tells |\n|---|---|---|---|\n".to_owned();
     for metric in Metric::ALL {

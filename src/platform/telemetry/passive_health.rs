@@ -35,17 +35,20 @@ impl PassiveHealth {
         self.change(|times| times.last_success = Some(Instant::now()));
     }
 
-    /// Records a call that got no response or could not connect.
+    /// Notes that a call to the dependency got no response or could not connect. Earlier successes then no longer count as
+    /// proof of health.
     pub fn failed(&self) {
         self.change(|times| times.last_success = None);
     }
 
-    /// Records a rejection that is expected to recur for similar calls.
+    /// Notes that the dependency rejected a call in a way that is expected to recur, such as a full disk. Its status is then
+    /// `Rejecting` for ten seconds, despite later successes.
     pub fn refused(&self) {
         self.change(|times| *times = CallTimes { last_success: None, last_rejection: Some(Instant::now()) });
     }
 
-    /// Returns the current health. A success older than `max_age` is ignored.
+    /// Returns `Rejecting` if the dependency rejected a call in the last ten seconds, else `Healthy` if a call succeeded within
+    /// `max_age` and none failed since, and else `Unknown`.
     pub fn status(&self, max_age: Duration) -> HealthStatus {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).status(Instant::now(), max_age)
     }

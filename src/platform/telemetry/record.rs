@@ -82,7 +82,7 @@ pub fn rows_refused(system: &System, stage: Stage, rows: usize) {
     }
 }
 
-/// Counts rows that an adapter skipped because they are not records.
+/// Adds to the metric of source rows that an adapter skipped because they are totals or remarks, not records.
 pub fn rows_passed_over(system: &System, rows: u64) {
     if rows > 0 {
         add(Metric::RowsPassedOver, vec![LabelValue::system(system)], rows);
@@ -99,12 +99,13 @@ pub fn source_failed(system: &System) {
     add(Metric::SourceFailures, vec![LabelValue::system(system)], 1);
 }
 
-/// Sets a source's last success time to now.
+/// Sets the gauge of when the source system was last read completely to now.
 pub fn source_read(system: &System) {
     source_read_at(system, clock::millis());
 }
 
-/// Sets a source's last success time, in Unix milliseconds. Another process may have done the read.
+/// Sets the gauge of when the source system was last read completely to `millis` (Unix milliseconds). Another process may have
+/// done the read.
 pub fn source_read_at(system: &System, millis: i64) {
     set(Metric::SourceLastSuccess, vec![LabelValue::system(system)], millis as f64 / 1000.0);
 }
@@ -114,12 +115,13 @@ pub fn source_schedule(system: &System, every: Duration) {
     set(Metric::SourceSchedule, vec![LabelValue::system(system)], every.as_secs_f64());
 }
 
-/// Sets the number of a system's full loads that wait for an operator's decision.
+/// Sets the gauge of a source system's full loads (complete snapshots) that are held for an operator's decision, because too
+/// many records disappeared or some rows were unreadable.
 pub fn loads_held(system: &System, loads: u64) {
     set(Metric::LoadsHeld, vec![LabelValue::system(system)], loads as f64);
 }
 
-/// Sets the number of a source's records that never arrived, according to its last audit.
+/// Sets the gauge of records that the last audit found in the source system but that never arrived at the hub.
 pub fn records_missing(system: &System, records: u64) {
     set(Metric::RecordsMissing, vec![LabelValue::system(system)], records as f64);
 }
@@ -151,7 +153,8 @@ pub fn circuit(subscription: &SubscriptionId, state: u8) {
     set(Metric::CircuitState, vec![LabelValue::subscription(subscription)], f64::from(state));
 }
 
-/// Sets the days until a receiver's first agreement expires.
+/// Sets the gauge of days until the earliest expiry among a partner's sharing agreements: 0 on the last day, and -1 when all
+/// have expired.
 pub fn agreement_days(subscription: &SubscriptionId, days: i64) {
     set(Metric::AgreementDays, vec![LabelValue::subscription(subscription)], days as f64);
 }
@@ -179,7 +182,8 @@ pub fn dead_letters_open(counts: &BTreeMap<(Stage, &str), u64>) {
     }
 }
 
-/// Sets the numbers of records that are missing from the reconciliation and that were written off.
+/// Sets two reconciliation gauges: the `records` that were published to the bus but reached no router and are in no queue, and
+/// those that an operator has `written_off` as lost.
 pub fn books_gap(records: u64, written_off: u64) {
     set(Metric::BooksGap, Vec::new(), records as f64);
     set(Metric::WrittenOff, Vec::new(), written_off as f64);
@@ -195,7 +199,8 @@ pub fn storage_bytes(part: &'static str, bytes: i64) {
     set(Metric::HeldBytes, vec![LabelValue::constant(Label::Part, part)], bytes as f64);
 }
 
-/// Sets the number of open alerts per rule. Pass 0 for a rule whose alerts are all closed.
+/// Sets the gauge of open supervision (fraud detection) alerts from pairs of rule ID and count. Pass 0 for a rule whose alerts
+/// are all closed.
 pub fn alerts_open<'a>(counts: impl Iterator<Item = (&'a str, u64)>) {
     for (rule, count) in counts {
         set(Metric::AlertsOpen, vec![LabelValue::rule(rule)], count as f64);
@@ -255,7 +260,7 @@ pub fn queue(name: &str, messages: u64, oldest: Duration) {
     set(Metric::QueueOldest, vec![LabelValue::queue(name)], oldest.as_secs_f64());
 }
 
-/// Sets the age of the oldest delivery in a mailbox, in seconds.
+/// Sets the gauge of the age, in seconds, of the oldest unacknowledged delivery in a partner's mailbox (its pull API).
 pub fn mailbox_oldest(subscription: &SubscriptionId, seconds: i64) {
     set(Metric::MailboxOldest, vec![LabelValue::subscription(subscription)], seconds as f64);
 }

@@ -29,7 +29,7 @@ impl Stage {
     /// Every stage, in the order of the pipeline.
     pub const ALL: [Self; 6] = [Self::Read, Self::Decode, Self::Map, Self::Publish, Self::Route, Self::Deliver];
 
-    /// As shown in metrics, spans and dead letters.
+    /// Returns the stage's name as shown in metrics, spans and dead letters.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Read => "read",
@@ -64,7 +64,7 @@ pub struct StageSpan {
 }
 
 impl StageSpan {
-    /// A step with no fields yet.
+    /// Creates the log span for one batch in the pipeline `stage`, with all its fields still empty.
     pub fn new(stage: Stage) -> Self {
         let span = match stage {
             Stage::Read => tracing::info_span!("read", system = Empty, object = Empty, records = Empty, trace = Empty),
@@ -83,7 +83,7 @@ impl StageSpan {
         self
     }
 
-    /// Sets the span's subscription.
+    /// Sets the span's `subscription` field, the partner that the batch is delivered to.
     pub fn subscription(self, subscription: &SubscriptionId) -> Self {
         self.span.record("subscription", subscription.as_str());
         self
@@ -95,7 +95,8 @@ impl StageSpan {
         self
     }
 
-    /// Sets the span's trace id from the batch's first event.
+    /// Sets the span's `trace` field to the trace ID of `event`, the batch's first. Does nothing if there is no event or it has
+    /// no valid trace context.
     pub fn first<R>(self, event: Option<&Event<R>>) -> Self {
         mark(&self.span, event);
         self
@@ -118,7 +119,8 @@ impl StageSpan {
     }
 }
 
-/// Sets the current span's trace id from the batch's first event, once that has been read.
+/// Sets the current log span's `trace` field to the trace ID of `event`, the first of a batch that has just been read. Does
+/// nothing if there is no event or it has no valid trace context.
 pub fn record_trace_id(event: Option<&Event>) {
     mark(&Span::current(), event);
 }

@@ -65,7 +65,8 @@ fn split(text: &str) -> Vec<String> {
     parts.iter().map(|part| part.trim().to_owned()).filter(|part| !part.is_empty()).collect()
 }
 
-/// Returns the rule that an argument violates, if any.
+/// Checks one argument of a `tracing` macro call. Returns a description if it is a message that interpolates a value or a field
+/// that is not on the allow-list, and `None` otherwise.
 fn violation(argument: &str) -> Option<String> {
     if let Some(message) = argument.strip_prefix('"') {
         return message.contains('{').then(|| "the message interpolates a value: make it a field".to_owned());

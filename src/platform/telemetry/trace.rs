@@ -13,8 +13,8 @@ pub const HEADER: &str = "traceparent";
 
 const VERSION: &str = "00";
 
-/// Returns the trace flags. The sampled flag is set only if the trace is exported, because a receiver's child spans would
-/// otherwise have a missing parent.
+/// Returns the `traceparent` flags for the trace ID `trace`: `01` (sampled) if the hub exports that trace, and `00` otherwise.
+/// If an unexported trace were marked as sampled, a receiver's child spans would have a missing parent.
 fn flags(trace: &str) -> &'static str {
     if super::sampling::is_sampled(trace) { "01" } else { "00" }
 }
@@ -32,22 +32,22 @@ impl Context {
         is_valid.then(|| Self(text.to_owned()))
     }
 
-    /// The context that an event carries, if it is a valid one.
+    /// Parses the event's W3C `traceparent` attribute. Returns `None` if it is missing or invalid.
     pub fn of<R>(event: &Event<R>) -> Option<Self> {
         event.traceparent.as_deref().and_then(Self::parse)
     }
 
-    /// 32 hex digits, the same for a whole batch.
+    /// Returns the trace ID: 32 hex digits, the same for all events of one batch read from a source.
     pub fn trace_id(&self) -> &str {
         self.0.get(3..35).unwrap_or_default()
     }
 
-    /// 16 hex digits.
+    /// Returns the span ID (the parent ID in `traceparent`): 16 hex digits.
     pub fn span_id(&self) -> &str {
         self.0.get(36..52).unwrap_or_default()
     }
 
-    /// Returns the header value.
+    /// Returns the whole `traceparent` header value.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -61,8 +61,8 @@ impl Context {
     }
 }
 
-/// Extracts a span id from a delivery id: the first 16 digits of a plain hash, or the last 16 of a prefixed id, whose start
-/// is shared with its neighbours.
+/// Extracts a span ID from a delivery ID: the first 16 hex digits of a plain hash, or the last 16 of an ID with dashes, whose
+/// prefix is shared with other IDs. Returns `None` if they are not a valid span ID.
 fn span_in(delivery: &str) -> Option<String> {
     let digits = delivery.replace('-', "");
     let start = if digits.len() == delivery.len() { 0 } else { digits.len().checked_sub(16)? };
@@ -74,7 +74,8 @@ fn span_in(delivery: &str) -> Option<String> {
 pub struct Trace(Option<(String, &'static str)>);
 
 impl Trace {
-    /// Sets `traceparent` on the next event of the batch.
+    /// Sets the event's `traceparent` to this batch's trace ID and a span ID derived from the event. The first event stamped
+    /// determines the trace ID.
     pub fn stamp(&mut self, event: &mut Event) {
         let (trace, flags) = self.0.get_or_insert_with(|| {
             let trace = derive("trace", event.occurrence.as_str(), 16);
@@ -86,19 +87,21 @@ impl Trace {
     }
 }
 
-/// Sets `traceparent` on every event of a batch.
+/// Sets `traceparent` on every event of a batch, with one trace ID derived from the first event and a separate span ID for
+/// each.
 pub fn stamp(batch: &mut [Event]) {
     let mut trace = Trace::default();
     batch.iter_mut().for_each(|event| trace.stamp(event));
 }
 
-/// Sets the delivery's trace context on a receiver's copy. An invalid context is dropped, because it would reach a partner's
-/// header.
+/// Rewrites `traceparent` on the `copy` of an event for one partner, keeping the trace ID and taking the span ID from the
+/// delivery ID. An invalid value is dropped, because it would reach a partner's header.
 pub fn propagate(copy: &mut Event, delivery: &DeliveryId) {
     copy.traceparent = Context::of(copy).map(|context| context.at_delivery(delivery).0);
 }
 
-/// Derives a trace or span id by hashing, so that a receiver cannot see the occurrence of another record.
+/// Derives a trace or span ID in hex from the first `bytes` bytes of the SHA-256 of `purpose` and `from`. Hashing keeps a
+/// receiver from seeing the internal occurrence ID of another record.
 pub(super) fn derive(purpose: &str, from: &str, bytes: usize) -> String {
     let hash = sha256([purpose, "\n", from].concat().as_bytes());
     model::event::id::unlike_numbers(&hash[..bytes])

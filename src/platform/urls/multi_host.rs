@@ -82,13 +82,14 @@ pub fn has_bare_password(url: &str) -> bool {
             }
 }
 
-/// Extracts from a connection error the reason why the server's certificate was rejected, if that is the cause.
+/// Extracts from the text of a connection error why the server's TLS certificate was rejected. Returns `None` if the error has
+/// another cause.
 pub fn certificate_rejection(error: &str) -> Option<&str> {
     error.split_once("invalid peer certificate: ").map(|(_, reason)| reason)
 }
 
-/// Explains a connection error caused by a URL's TLS settings or certificate files. Returns a fixed text, because the client
-/// library's message may quote the URL or a key.
+/// Explains a connection error caused by a URL's TLS settings or certificate files, or returns `None` for any other error. The
+/// explanation is a fixed text, because the client library's message may quote the URL or a key.
 pub fn explain_tls_error(error: &str) -> Option<&'static str> {
     let contains_any = |patterns: &[&str]| patterns.iter().any(|pattern| error.contains(*pattern));
     Some(if contains_any(&["for `ssl_mode`"]) {

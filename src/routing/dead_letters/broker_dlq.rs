@@ -22,7 +22,8 @@ pub const BROKER_DEAD_LETTERED: Code = Code::new(5305);
 const BATCH: Batcher = Batcher { max: 100, enough: 100, wait: Duration::from_secs(2), linger: Duration::ZERO };
 const PAUSE: Duration = Duration::from_secs(5);
 
-/// Consumes the broker's dead-letter queue until cancelled.
+/// Moves messages from the broker's dead-letter queue into the hub's dead letter table, where operators can replay them, until
+/// cancelled. Retries five seconds after a failure.
 pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !cancel.is_cancelled() {
@@ -55,8 +56,8 @@ async fn session(bus: &dyn Bus, store: &Store, keys: &Keys, cancel: &Cancellatio
     Ok(())
 }
 
-/// Stores the messages as parked dead letters. It is idempotent: a message stored before a crash is not stored or counted
-/// again.
+/// Stores messages from the broker's dead-letter queue as parked dead letters, and updates the reconciliation counts. It is
+/// idempotent: a message stored before a crash is not stored or counted again.
 async fn store_dead_letters(store: &Store, keys: &Keys, batch: &[Received]) -> Result<(), Error> {
     let mut entries: Vec<(Event, DeadLetter)> = Vec::with_capacity(batch.len());
     for received in batch {

@@ -13,7 +13,8 @@ use db::{Error, Store};
 pub use crate::repository::{FOLLOWERS, KeyedDeadLetter, newest_routed};
 
 impl KeyedDeadLetter {
-    /// Returns whether this dead letter blocks newer messages of its key.
+    /// Returns whether this dead letter holds back newer messages with the same partition key, which it does while it is parked
+    /// or being replayed.
     pub fn blocks_key(&self) -> bool {
         self.state == "parked" || self.is_underway()
     }
@@ -36,8 +37,8 @@ struct KeyDeadLetters {
 }
 
 impl BatchDeadLetters {
-    /// Loads the dead letters for a batch of `(partition key, event id)` in one query, for one stage and receiver (empty for
-    /// the router).
+    /// Loads, in one query, the dead letters that concern a `batch` of `(partition key, event id)`: the oldest that block those
+    /// keys, and the events' own. Only those of `stage` and the receiver `subscription` (empty for the router) count.
     pub async fn look_up(store: &Store, stage: &str, subscription: &str, batch: &[(&str, &str)]) -> Result<Self, Error> {
         let mut dead_letters = Self::default();
         for (key, dead_letter) in repository::of_batch(store, stage, subscription, batch).await? {
@@ -52,19 +53,20 @@ impl BatchDeadLetters {
         dead_letters.by_event.entry(dead_letter.event_id.clone()).or_default().push(dead_letter);
     }
 
-    /// Returns the dead letters of an event under this key, oldest first.
+    /// Returns the loaded dead letters of the event with id `event` and partition key `key`, oldest first.
     pub fn of_event(&self, key: &str, event: &str) -> &[KeyedDeadLetter] {
         self.0.get(key).and_then(|dead_letters| dead_letters.by_event.get(event)).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns whether a message of this key must wait behind a dead letter. `own` is the message's own dead letter, if it is
-    /// a replay.
+    /// Returns whether a message with partition key `key` must wait behind a dead letter to keep its order. If the message is a
+    /// replay, `own` is its dead letter, and only older dead letters block it.
     pub fn is_held(&self, key: &str, own: Option<&KeyedDeadLetter>) -> bool {
         let ordinal = own.map_or(i64::MAX, |own| own.ordinal);
         self.0.get(key).and_then(|dead_letters| dead_letters.blocking.first()).is_some_and(|(oldest, _)| *oldest < ordinal)
     }
 
-    /// Removes a successfully replayed dead letter, so that it no longer blocks its key.
+    /// Removes a successfully replayed dead letter from this in-memory set, so that it no longer blocks later messages of the
+    /// batch with partition key `key`.
     pub fn mark_replayed(&mut self, key: &str, dead_letter: &KeyedDeadLetter) {
         let Some(dead_letters) = self.0.get_mut(key) else { return };
         dead_letters.blocking.remove(&(dead_letter.ordinal, dead_letter.id.clone()));

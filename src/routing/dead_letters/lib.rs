@@ -25,7 +25,8 @@ pub mod replayed {
 }
 
 impl DeadLetter {
-    /// Creates the dead letter of an event. Its id is derived, so storing it is idempotent.
+    /// Creates the dead letter for an event that failed at `stage`. `subscription` is the receiver, or empty for the router,
+    /// and `body` is the raw message. Its id is derived from the event, so storing it is idempotent.
     pub fn of_event<R>(event: &Event<R>, stage: &str, subscription: &str, state: State, faults: Vec<Fault>, body: &[u8]) -> Self {
         Self {
             id: dead_letter_id(event, stage, subscription),
@@ -46,7 +47,8 @@ impl DeadLetter {
     }
 }
 
-/// Returns the id that an event's dead letter has at a stage and for a receiver.
+/// Derives the deterministic id of an event's dead letter at the pipeline `stage`. `subscription` is the receiver, or empty for
+/// the router.
 pub fn dead_letter_id<R>(event: &Event<R>, stage: &str, subscription: &str) -> String {
     model::event::Occurrence::derive(&event.id, &format!("{stage}/{subscription}/{}", event.occurrence)).as_str().to_owned()
 }
@@ -60,8 +62,9 @@ pub struct FilingResult {
     pub new: usize,
 }
 
-/// Stores dead letters in a transaction, idempotently. A replayed or discarded dead letter is reopened and keeps its ordinal
-/// within its key. A body that retention removed is restored.
+/// Stores dead letters with encrypted bodies in a transaction, idempotently, and returns which were created or reopened. A
+/// replayed or discarded dead letter is reopened and keeps its position among those of its partition key. A body that retention
+/// removed is restored.
 pub async fn file(tx: &mut Tx, keys: &Keys, dead_letters: &[DeadLetter]) -> Result<FilingResult, Error> {
     // Deduplicate the batch, because an upsert must not touch a row twice.
     let mut ids = FxHashSet::default();
@@ -96,8 +99,8 @@ pub async fn file(tx: &mut Tx, keys: &Keys, dead_letters: &[DeadLetter]) -> Resu
     Ok(FilingResult { ids: filed, new: dead_letters.len() - existing })
 }
 
-/// Returns the ordinal for a new dead letter: the current Unix time in nanoseconds. Writing takes more than a nanosecond per
-/// dead letter, so a key's ordinals increase.
+/// Returns the ordinal (the sort position among dead letters with the same partition key) for a new dead letter: the current
+/// Unix time in nanoseconds. Writing takes more than a nanosecond per dead letter, so a key's ordinals increase.
 pub fn next_ordinal() -> i64 {
     i64::try_from(clock::now().unix_timestamp_nanos()).unwrap_or(i64::MAX)
 }

@@ -34,21 +34,23 @@ const ATTRIBUTES: [&str; 23] = [
     "data",
 ];
 
-/// Loads a dead letter's body with all record values masked. Member names that may be data are masked too, except those in
-/// `declared`, which the adapter declares for a rejected row.
+/// Loads a dead letter's body for display, with all record values masked. Member names that may be data are masked too, except
+/// those in `declared`, the adapter's declared column names. Returns JSON null if the body is missing or cannot be decrypted.
 pub async fn masked_body(store: &Store, keys: &Keys, id: &str, declared: &[String]) -> Result<Value, Error> {
     let Some(stored) = repository::body(store, id).await? else { return Ok(Value::Null) };
     let Some(bytes) = keys.open(&stored.body) else { return Ok(Value::Null) };
     Ok(masked(&bytes, is_event(&stored.code, &stored.stage), declared))
 }
 
-/// Returns whether a dead letter with this code and stage is an event with trustworthy attributes. A row that an adapter
-/// rejected may only look like one.
+/// Returns whether a dead letter with this error code and pipeline stage holds a CloudEvent, whose envelope attributes are safe
+/// to show. A source row that an adapter rejected may only look like one.
 pub fn is_event(code: &str, stage: &str) -> bool {
     code != model::event::NOT_AN_EVENT.to_string() && matches!(stage, "route" | "deliver")
 }
 
-/// Masks a message for display, as described in [`masked_body`].
+/// Returns a message body as JSON with its values masked for display. If `is_event`, the CloudEvent's envelope attributes stay
+/// visible. Otherwise, member names in `declared` are shown even if they look like data. For a non-JSON body, returns only its
+/// length.
 pub fn masked(bytes: &[u8], is_event: bool, declared: &[String]) -> Value {
     let Ok(mut body) = serde_json::from_slice::<Value>(bytes) else {
         return json!(format!("{} bytes that are not JSON", bytes.len()));
@@ -86,7 +88,8 @@ pub fn is_choice(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || matches!(c, '-' | '_'))
 }
 
-/// Masks all values, keeping only the structure and the lengths of strings.
+/// Masks all values in place, keeping only the structure and the lengths of strings that are not enum-like. Member names that
+/// may be data are masked too, unless they are in `declared`.
 fn mask(value: &mut Value, declared: &[String]) {
     match value {
         Value::String(text) if is_choice(text) => *text = "***".to_owned(),

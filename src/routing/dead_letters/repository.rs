@@ -97,7 +97,8 @@ pub struct Group {
     pub last: i64,
 }
 
-/// Groups the open dead letters under a division prefix, largest group first. Uses an index-only scan.
+/// Counts the unresolved dead letters by state, origin and error code, and returns the `limit` largest groups. `division` is a
+/// prefix of the administrative division code, or empty for all. Uses an index-only scan.
 pub async fn groups(store: &Store, division: &str, limit: i64) -> Result<Vec<Group>, Error> {
     let sql = "SELECT state, system, stage, subscription, dataset, code, COUNT(*), CAST(MIN(at) AS BIGINT), CAST(MAX(at) AS BIGINT) FROM dead \
                WHERE state IN ('parked', 'rejected', 'replaying', 'underway') AND ($1 = '' OR substr(division, 1, length($1)) = $1) \
@@ -189,13 +190,13 @@ impl Selection {
     }
 }
 
-/// Returns the receivers whose delivery of this event was discarded.
+/// Returns the partners whose dead-lettered delivery of this event an operator discarded.
 pub async fn discarded_subscriptions(store: &Store, event_id: &str) -> Result<Vec<String>, Error> {
     let sql = "SELECT subscription FROM dead WHERE event_id = $1 AND COALESCE(stage = 'deliver' AND state = 'discarded', FALSE)";
     Ok(store.read(sql, &[event_id.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns which of these dead letters have an error with this code.
+/// Returns the dead letter IDs among `ids` whose stored errors include `code`.
 pub async fn with_error_code(store: &Store, ids: &[&str], code: errors::Code) -> Result<FxHashSet<String>, Error> {
     let sql = "SELECT id, faults FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})";
     let rows = store.read(sql, &[json_ids(ids.iter().copied()).into()]).await?;
@@ -203,13 +204,15 @@ pub async fn with_error_code(store: &Store, ids: &[&str], code: errors::Code) ->
     Ok(rows.iter().filter(|row| row.str(1).contains(&code)).map(|row| row.text(0)).collect())
 }
 
-/// Counts the dead letters of a selection that match the filter.
+/// Counts the dead letters that match `filter` and belong to the class `selection`, such as open or replayable. The filter's
+/// limit is ignored.
 pub async fn count(store: &Store, filter: &Filter, selection: Selection) -> Result<i64, Error> {
     let sql = format!("SELECT COUNT(*) FROM dead WHERE {} AND {}", filter.condition(), selection.condition());
     Ok(store.read(&sql, &filter.args()).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns the ids of a selection that match the filter, oldest first.
+/// Returns the ids of the dead letters that match `filter` and belong to the class `selection`, such as open or replayable,
+/// oldest first. The filter's limit is ignored.
 pub(crate) async fn matching_ids(store: &Store, filter: &Filter, selection: Selection) -> Result<Vec<String>, Error> {
     oldest_first(store, &format!("{} AND {}", filter.condition(), selection.condition()), &filter.args()).await
 }
@@ -219,8 +222,8 @@ pub(crate) async fn replaying_ids(store: &Store) -> Result<Vec<String>, Error> {
     oldest_first(store, Selection::Replaying.condition(), &[]).await
 }
 
-/// Selects dead letter ids, oldest first. The ids are selected once, so a dead letter that is parked again meanwhile is not
-/// processed twice.
+/// Returns the ids of the dead letters that match the SQL `condition`, oldest first. Callers work from this fixed list, so a
+/// dead letter that is parked again meanwhile is not processed twice.
 async fn oldest_first(store: &Store, condition: &str, args: &[Arg]) -> Result<Vec<String>, Error> {
     let rows = store.read(&format!("SELECT id FROM dead WHERE {condition} ORDER BY place, id"), args).await?;
     Ok(rows.into_iter().map(|row| row.text(0)).collect())
@@ -238,7 +241,7 @@ pub struct StoredBody {
     pub stage: String,
 }
 
-/// Returns the body of a dead letter.
+/// Returns a dead letter's encrypted body with its error code and stage, or `None` if no dead letter has this id.
 pub async fn body(store: &Store, id: &str) -> Result<Option<StoredBody>, Error> {
     let rows = store.read("SELECT body, code, stage FROM dead WHERE id = $1", &[id.into()]).await?;
     Ok(rows.first().map(|row| StoredBody { body: row.text(0), code: row.text(1), stage: row.text(2) }))
@@ -298,7 +301,8 @@ pub struct DeadLetter {
 /// Matches a rejected row that was valid when it was read again. If it is rejected once more, it counts as new.
 const FIXED_ROW: &str = "(dead.state = 'replayed' AND dead.stage IN ('decode', 'map'))";
 
-/// Counts those of the dead letters that exist, except rows that were fixed.
+/// Counts how many of `ids` are already stored as dead letters. A rejected source row that was later read again successfully
+/// does not count, so a new rejection of it counts as new.
 pub(crate) async fn count_existing(tx: &mut Tx, ids: &FxHashSet<&str>) -> Result<usize, Error> {
     let sql = format!("SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {{rows}}) AND COALESCE(NOT {FIXED_ROW}, FALSE)");
     Ok(tx.read(&sql, &[json_ids(ids.iter().copied()).into()]).await?.len())
@@ -314,7 +318,8 @@ pub(crate) struct NewDeadLetter<'a> {
     pub ordinal: i64,
 }
 
-/// Inserts distinct dead letters, or reopens them unless they are parked or rejected. Returns the ids of the changed rows.
+/// Inserts dead letters, whose ids must be distinct. One that already exists is reopened, unless it is still parked or
+/// rejected. Returns the ids that were inserted or reopened.
 pub(crate) async fn upsert(tx: &mut Tx, dead_letters: Vec<NewDeadLetter<'_>>) -> Result<FxHashSet<String>, Error> {
     let row = |NewDeadLetter { dead_letter, code, faults, encrypted_body, ordinal }| {
         json!([
@@ -388,8 +393,9 @@ pub struct KeyedDeadLetter {
     pub ordinal: i64,
 }
 
-/// For a batch of `(partition key, event id)`, returns the events' dead letters and the oldest that block the keys. Each comes
-/// with its key, oldest first.
+/// For a batch of `(partition key, event id)`, returns the events' own dead letters and the oldest others that block those
+/// partition keys, each with its key, oldest first. Only those of `stage` and the receiver `subscription` (empty for the
+/// router) count.
 pub(crate) async fn of_batch(
     store: &Store,
     stage: &str,
@@ -407,7 +413,8 @@ pub(crate) async fn of_batch(
     Ok(rows.iter().map(|row| (row.text(0), keyed(row))).collect())
 }
 
-/// Returns the keys of these dead letters that are blocked by a dead letter not among them.
+/// Returns the partition keys of `dead_letters` that are also blocked by some other dead letter, parked or being replayed, of
+/// the same `stage` and receiver `subscription`.
 pub(crate) async fn held_by_others(
     tx: &mut Tx,
     stage: &str,
@@ -419,21 +426,24 @@ pub(crate) async fn held_by_others(
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the keys whose oldest parked dead letter is a follower, which may now be replayed.
+/// Returns the partition keys among `keys` whose oldest parked dead letter at this stage and receiver was parked only to keep
+/// its order, and so may now be replayed.
 pub(crate) async fn with_followers(tx: &mut Tx, stage: &str, subscription: &str, keys: &[&str]) -> Result<Vec<String>, Error> {
     let args: Vec<Arg> =
         [Arg::rows(keys)].into_iter().chain([stage, subscription].into_iter().chain(FOLLOWERS).map(Arg::from)).collect();
     Ok(tx.read(FIRST_PARKED, &args).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the highest ordinal of these keys' dead letters at the router, or 0 if there are none.
+/// Returns the highest ordinal (sort position) among the routing-stage dead letters with these partition keys, in any state, or
+/// 0 if there are none.
 pub async fn newest_routed(store: &Store, keys: &FxHashSet<String>) -> Result<i64, Error> {
     let keys = in_each_state(keys.iter().map(|key| (key.as_str(), "route", "")));
     let rows = store.read(NEWEST, &[keys]).await?;
     Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns the highest ordinal of the dead letters with these `(key, stage, receiver)`, or 0 if there are none.
+/// Returns the highest ordinal (sort position) among the dead letters with any of these `(partition key, stage, receiver)`, in
+/// any state, or 0 if there are none.
 pub(crate) async fn newest(tx: &mut Tx, keys: &[(&str, &str, &str)]) -> Result<i64, Error> {
     Ok(tx.read(NEWEST, &[in_each_state(keys.iter().copied())]).await?.first().map_or(0, |row| row.int(0)))
 }
@@ -470,13 +480,15 @@ impl ChangedDeadLetter {
         }
     }
 
-    /// Returns whether it is a delivery to a receiver, as opposed to a record at the router.
+    /// Returns whether this dead letter is a failed delivery to a partner, as opposed to a record that failed at an earlier
+    /// stage.
     pub fn is_delivery(&self) -> bool {
         self.stage == "deliver"
     }
 }
 
-/// Records an operator's decision on those of the dead letters that are still in the selection `from`.
+/// Sets the dead letters with these `ids` to `state`, with the operator's `reason`, if they still belong to the class `from`.
+/// Returns the changed dead letters.
 pub(crate) async fn decide(
     tx: &mut Tx,
     ids: &[String],
@@ -490,7 +502,8 @@ pub(crate) async fn decide(
     Ok(rows.iter().map(ChangedDeadLetter::of).collect())
 }
 
-/// Marks those of the dead letters that are parked or rejected as underway.
+/// Sets the dead letters with these `ids` that are parked or rejected back to `underway`, and returns them. Used when an
+/// operator stopped a replay that had already been processed.
 pub(crate) async fn resume_stopped(tx: &mut Tx, ids: &[&str]) -> Result<Vec<ChangedDeadLetter>, Error> {
     let sql = format!(
         "UPDATE dead SET state = 'underway' WHERE id IN (SELECT value ->> 0 FROM {{rows}}) \
@@ -499,7 +512,8 @@ pub(crate) async fn resume_stopped(tx: &mut Tx, ids: &[&str]) -> Result<Vec<Chan
     Ok(tx.read(&sql, &[json_ids(ids.iter().copied()).into()]).await?.iter().map(ChangedDeadLetter::of).collect())
 }
 
-/// Marks the followers of these keys for replay, up to the first dead letter with an error of its own.
+/// Marks for replay the dead letters with these partition `keys` that were parked only to keep their order, up to each key's
+/// first dead letter with an error of its own. Stores `note` as the reason and returns the marked dead letters.
 pub(crate) async fn mark_followers(
     tx: &mut Tx,
     stage: &str,
@@ -552,8 +566,8 @@ fn unchanged_rows(dead_letters: &[&MarkedDeadLetter]) -> Arg {
     (&dead_letters.iter().map(|marked| json!([marked.id, marked.at])).collect::<Value>()).into()
 }
 
-/// Marks published dead letters as underway, unless they changed since they were read. Returns the receiver of each delivery
-/// among them.
+/// Sets dead letters that were just republished to `underway`, unless they changed since they were read. Returns the receiving
+/// partner of each delivery that was updated.
 pub(crate) async fn mark_underway(tx: &mut Tx, dead_letters: &[&MarkedDeadLetter]) -> Result<Vec<String>, Error> {
     let sql = format!("UPDATE dead SET state = 'underway' {UNCHANGED} RETURNING dead.stage, dead.subscription");
     let rows = tx.read(&sql, &[unchanged_rows(dead_letters)]).await?;
@@ -569,7 +583,8 @@ pub(crate) enum Unmark<'a> {
     Unchanged(&'a [&'a MarkedDeadLetter]),
 }
 
-/// Restores the state that dead letters had before they were marked for replay. Returns each with that state.
+/// Cancels the replay of the dead letters that `which` selects, if they are not yet published. Returns each with the state it
+/// went back to, parked or rejected.
 pub(crate) async fn unmark(tx: &mut Tx, which: Unmark<'_>) -> Result<Vec<(ChangedDeadLetter, State)>, Error> {
     let (condition, rows) = match which {
         Unmark::Ids(ids) => (format!("WHERE {IN_CHUNK} AND state = 'replaying'"), Arg::rows(ids)),
@@ -592,7 +607,8 @@ pub struct UnmappedRow {
     pub at: i64,
 }
 
-/// A page of the open dead letters that one object's mapping script has caused.
+/// Selects a page of the rejected dead letters that the mapping script of one source object (a table or file pattern of an
+/// adapter) has caused.
 pub struct UnmappedRowFilter<'a> {
     pub system: &'a str,
     pub object: &'a str,
@@ -603,7 +619,8 @@ pub struct UnmappedRowFilter<'a> {
     pub limit: i64,
 }
 
-/// Returns the selected dead letters, in order.
+/// Returns one page of the rejected dead letters of rows that a mapping script could not map, for the system and source object
+/// (table or file pattern) in `filter`, oldest first.
 pub async fn unmapped_rows(store: &Store, filter: &UnmappedRowFilter<'_>) -> Result<Vec<UnmappedRow>, Error> {
     let sql = "SELECT id, place, body, faults, at FROM dead WHERE system = $1 AND dataset = $2 AND stage = 'map' AND state = 'rejected' AND at >= $3 \
                AND (place, id) > ($4, $5) ORDER BY place, id LIMIT $6";
@@ -621,7 +638,7 @@ pub struct RejectedSourceRow {
     pub ordinal: i64,
 }
 
-/// Returns the open dead letters of source rows among these ids.
+/// Returns the dead letters among `ids` that are source rows which could not be decoded or mapped, and that are still rejected.
 pub async fn rejected_source_rows(store: &Store, ids: &[&str]) -> Result<Vec<RejectedSourceRow>, Error> {
     let sql = "SELECT id, bookdate, place FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows}) \
                AND COALESCE(state = 'rejected' AND stage IN ('decode', 'map'), FALSE)";
@@ -637,7 +654,7 @@ pub struct RoutingAttempt {
     pub is_replayed_or_rejected: bool,
 }
 
-/// Returns the router's dead letters of these events, in any state.
+/// Returns the routing-stage dead letters of these events, in any state. Each stands for one failed attempt to route the event.
 pub async fn routing_attempts(store: &Store, event_ids: &[&str]) -> Result<Vec<RoutingAttempt>, Error> {
     let sql = "SELECT event_id, occurrence, state FROM dead WHERE event_id IN (SELECT value ->> 0 FROM {rows}) \
                AND COALESCE(stage = 'route', FALSE)";
@@ -658,7 +675,8 @@ pub struct RouterRejection<'a> {
     pub body: &'a str,
 }
 
-/// Calls `visit` for each record of these partitions that the router rejected, in order. It reads `page_size` rows at a time.
+/// Calls `visit`, oldest first, for each still rejected routing-stage dead letter whose partition key is in `partitions`. It
+/// reads `page_size` rows at a time, and stops at the first error.
 pub async fn visit_router_rejections(
     store: &Store,
     partitions: &[&str],
@@ -713,8 +731,8 @@ impl ClosedDeadLetter {
     }
 }
 
-/// Closes those of the dead letters whose state and stage fit the reason. The caller updates the reconciliation and the
-/// ledger.
+/// Sets the dead letters with these `ids` to `replayed` if their state and stage fit `reason`, and returns the closed ones. The
+/// caller updates the reconciliation counts and the audit ledger.
 ///
 /// # Errors
 /// The database failed.
@@ -729,7 +747,9 @@ pub async fn close(tx: &mut Tx, ids: &[&str], reason: CloseReason<'_>) -> Result
     Ok(rows.iter().map(ClosedDeadLetter::of).collect())
 }
 
-/// Deletes up to 1,000 dead letters that were settled before `before` and that nothing needs any more. Returns their number.
+/// Deletes up to 1,000 dead letters that were replayed or discarded before `before` (Unix milliseconds), and returns their
+/// number. Keeps discarded source rows and deliveries, and the dead letters of a record that was replayed and failed routing
+/// again.
 pub async fn delete_settled(store: &Store, before: i64) -> Result<u64, Error> {
     let sql = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
                AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) \
@@ -738,14 +758,16 @@ pub async fn delete_settled(store: &Store, before: i64) -> Result<u64, Error> {
     store.write(sql, &[before.into()]).await
 }
 
-/// Clears the bodies of up to 1,000 dead letters that were settled before `before`. Returns their number.
+/// Erases the bodies of up to 1,000 dead letters that were replayed or discarded before `before` (Unix milliseconds), keeping
+/// their rows. Returns their number.
 pub async fn clear_settled_bodies(store: &Store, before: i64) -> Result<u64, Error> {
     let sql = "UPDATE dead SET body = '' WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
                AND state IN ('discarded', 'replayed') AND body <> '' LIMIT 1000)";
     store.write(sql, &[before.into()]).await
 }
 
-/// Returns, for each system, the time of its oldest open dead letter of a file that could not be decoded.
+/// Returns, for each source system, the creation time (Unix milliseconds) of its oldest unresolved dead letter for data that
+/// could not be decoded.
 pub async fn oldest_undecoded_by_system(store: &Store) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT system, MIN(at) FROM dead WHERE state IN ('rejected', 'replaying') AND stage = 'decode' GROUP BY system";
     let rows = store.read(sql, &[]).await?;
@@ -780,7 +802,7 @@ pub struct StageCount {
     pub count: i64,
 }
 
-/// Returns the number of open dead letters by stage and state, from the tally.
+/// Returns the numbers of parked and of rejected dead letters for each pipeline stage, from the summary table `dead_tally`.
 pub async fn open_counts_by_stage(store: &Store) -> Result<Vec<StageCount>, Error> {
     let sql = "SELECT stage, state, CAST(SUM(records) AS BIGINT) FROM dead_tally WHERE state IN ('parked', 'rejected') \
                GROUP BY stage, state HAVING SUM(records) <> 0";
@@ -788,8 +810,8 @@ pub async fn open_counts_by_stage(store: &Store) -> Result<Vec<StageCount>, Erro
     Ok(rows.iter().map(|row| StageCount { stage: row.text(0), is_parked: row.str(1) == "parked", count: row.int(2) }).collect())
 }
 
-/// Counts, by dataset, the parked dead letters with this `code` whose records may change an entitlement. The query omits the stage
-/// so that an index alone can answer it.
+/// Counts, by dataset, the parked dead letters with this error `code` whose records may change a person's benefits: assistance
+/// cases, households, welfare entitlements and funeral records. The query omits the stage so that an index alone can answer it.
 pub async fn parked_entitlement_counts(store: &Store, code: &str) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT dataset, COUNT(*) FROM dead WHERE state = 'parked' AND code = $1 \
                AND dataset IN ('assistance-case', 'household', 'welfare-entitlement', 'funeral-record') GROUP BY dataset ORDER BY dataset";
@@ -803,20 +825,22 @@ pub struct ReplayTarget {
     pub subscription: String,
 }
 
-/// Returns the stages and receivers that have replays on the bus.
+/// Returns each distinct pair of stage and receiver that has dead letters in the state `underway`: republished for replay, but
+/// not yet processed.
 pub async fn underway_targets(store: &Store) -> Result<Vec<ReplayTarget>, Error> {
     let sql = "SELECT DISTINCT stage, subscription FROM dead WHERE state = 'underway'";
     let rows = store.read(sql, &[]).await?;
     Ok(rows.iter().map(|row| ReplayTarget { stage: row.text(0), subscription: row.text(1) }).collect())
 }
 
-/// Requests another replay of the dead letters that are on the bus for `target`, and returns their number.
+/// Marks the `underway` dead letters (republished but not yet processed) of `target`'s stage and receiver for replay again, and
+/// returns their number.
 pub async fn replay_underway_again(tx: &mut Tx, target: &ReplayTarget) -> Result<u64, Error> {
     let sql = "UPDATE dead SET state = 'replaying' WHERE state = 'underway' AND stage = $1 AND subscription = $2";
     tx.execute(sql, &[target.stage.as_str().into(), target.subscription.as_str().into()]).await
 }
 
-/// Returns those `ids` that a dead letter has.
+/// Returns the members of `ids` that are IDs of stored dead letters, in any state.
 pub async fn existing_ids(store: &Store, ids: &[&str]) -> Result<BTreeSet<String>, Error> {
     let sql = "SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})";
     let rows = store.read(sql, &[Arg::rows(ids)]).await?;
@@ -896,7 +920,8 @@ pub async fn failed_deliveries(store: &Store, page: &FailedDeliveryPage<'_>) -> 
     Ok(store.read(&sql, &args).await?.iter().map(failed_delivery).collect())
 }
 
-/// Lists a partner's dead letters in one state by ID, after the ID `after`.
+/// Lists up to `limit` of a partner's dead-lettered deliveries that are in `state`, ordered by ID and starting after the ID
+/// `after`.
 pub async fn failed_deliveries_in_state(
     store: &Store,
     partner: &str,

@@ -15,7 +15,9 @@ use model::event::{
 };
 use settings::keys::Keys;
 
-/// Rejects the events with these bodies in a new transaction. An event that has already been counted is left unchanged.
+/// Stores messages that the bus will never accept, each given as body and error, as rejected dead letters. Also counts them for
+/// reconciliation and writes the audit ledger, in one new transaction. An event that reconciliation has already counted is
+/// skipped.
 pub async fn reject(store: &Store, keys: &Keys, records: Vec<(&[u8], Fault)>) -> Result<(), Error> {
     let events: Vec<Event> =
         records.iter().map(|(body, _)| attributes_of(body).unwrap_or_else(|| placeholder_event(body))).collect();

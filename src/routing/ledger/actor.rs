@@ -17,20 +17,23 @@ pub struct Actor<'a> {
 }
 
 impl<'a> Actor<'a> {
-    /// Creates an actor whose changes are recorded in the ledger.
+    /// Creates the author `name` of an administrative change, whose decisions are written to the audit ledger and signed with
+    /// `keys`.
     pub fn new(name: &'a str, keys: &'a Keys) -> Self {
         Self { name, keys: Some(keys) }
     }
 
-    /// Creates an actor whose changes are not recorded, for sandboxes, benchmarks and tests.
+    /// Creates the author `name` of an administrative change, whose decisions are not written to the audit ledger. For
+    /// sandboxes, benchmarks and tests.
     pub fn unrecorded(name: &'a str) -> Self {
         Self { name, keys: None }
     }
 
-    /// Appends the audit entry to the change's transaction. Call it after making the change.
+    /// Appends a `decided` entry with this actor's name to the audit ledger, in the transaction of the change. Call it after
+    /// making the change. Does nothing for an actor without keys.
     ///
-    /// `body` is an object with `decision` and its subject, and must contain no secrets or personal data. `system` is empty
-    /// unless the change concerns one.
+    /// `body` is an object with `decision` and its subject, and must contain no secrets or personal data. `system` is the
+    /// source system that the change concerns, or empty.
     ///
     /// # Errors
     /// The database failed.

@@ -62,7 +62,8 @@ pub struct BalanceRow {
 }
 
 impl BalanceRow {
-    /// The columns of the books, in the order in which they are shown.
+    /// Returns the reconciliation counts in display order: received, delivered, rejected, parked, superseded, duplicate, in
+    /// flight, gap and lost.
     pub fn numbers(&self) -> [i64; 9] {
         [
             self.received,
@@ -77,12 +78,13 @@ impl BalanceRow {
         ]
     }
 
-    /// Returns the part of the gap that consists of records which no router received.
+    /// Returns how many records of this day's reconciliation gap (received but unaccounted for) were published by the source
+    /// but reached no router and are not written off.
     pub(super) fn missing(&self) -> i64 {
         self.gap.min(self.handed_over - self.arrived - self.lost)
     }
 
-    /// Records that the source has counted on this day and no router has.
+    /// Returns how many more records the source system published on this day than the routers have counted, or 0.
     pub(super) fn unrouted(&self) -> i64 {
         (self.handed_over - self.arrived).max(0)
     }
@@ -90,7 +92,8 @@ impl BalanceRow {
 
 type BalanceRows = BTreeMap<(String, String), BalanceRow>;
 
-/// Reconciles one day or all days. `waiting` is the number of records on the bus that no router has counted yet.
+/// Returns the reconciliation (records received compared with their outcomes) for each source system and day, or only for
+/// `date` (`yyyy-mm-dd`). `waiting` is the number of records on the bus that no router has counted yet.
 pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
     // Balance all days before filtering, so that a day's result does not depend on the filter.
     let mut lines = closed(load_counts(store, "").await?, waiting);
@@ -98,7 +101,8 @@ pub async fn books(store: &Store, date: Option<&str>, waiting: u64) -> Result<Ve
     Ok(lines)
 }
 
-/// Loads the counts from `day` on, without computing gaps. An empty string means all days.
+/// Loads the raw reconciliation counts per day and source system from `day` (`yyyy-mm-dd`) on, without computing gaps. An empty
+/// string means all days.
 async fn load_counts(store: &Store, day: &str) -> Result<BalanceRows, Error> {
     let mut lines = BalanceRows::new();
     for source in repository::books::handed_over_since(store, day).await? {
@@ -137,8 +141,8 @@ fn closed(mut lines: BalanceRows, waiting: u64) -> Vec<BalanceRow> {
     lines.into_values().collect()
 }
 
-/// Reconciles from outside the hub. Queue depths are sampled once a second while records flow, so next to a running hub a gap
-/// counts only if every sample shows it.
+/// Returns the reconciliation per source system for `date`, or for all days, for callers outside the hub. Queue depths are
+/// sampled only once a second, so while a hub is running, a gap is reported only if up to four samples all show it.
 pub async fn confirmed_books(store: &Store, date: Option<&str>) -> Result<Vec<BalanceRow>, Error> {
     let began = Instant::now();
     let mut lines = books(store, date, waiting(store).await?).await?;
@@ -154,8 +158,8 @@ pub async fn confirmed_books(store: &Store, date: Option<&str>) -> Result<Vec<Ba
     Ok(lines)
 }
 
-/// Keeps only the part of a gap that the previous sample also showed, and counts the rest as in flight. `previous` must be sorted
-/// by day and system.
+/// Reduces the reconciliation gap (records unaccounted for) in `line` to what the `previous` sample also showed, and counts the
+/// rest as in flight. `previous` must be sorted by day and system.
 fn confirmed(mut line: BalanceRow, previous: &[BalanceRow]) -> BalanceRow {
     let earlier = previous.binary_search_by_key(&(&line.date, &line.system), |other| (&other.date, &other.system));
     let previous_gap = earlier.map_or(line.gap, |index| previous[index].gap);

@@ -61,13 +61,15 @@ impl Chain {
         }
     }
 
-    /// Sets whether large batches are stored in packs. Used for routers and lanes, whose chains SQL queries never inspect.
+    /// Sets whether large appends are stored as packs, each a single table row with up to 128 compressed ledger entries. Used
+    /// for the routing and delivery chains, whose entries SQL queries never inspect.
     #[must_use]
     pub fn packing(self, packs: bool) -> Self {
         Self { packs, ..self }
     }
 
-    /// Reloads the chain's head after a failed transaction.
+    /// Discards uncommitted appends and reloads the head (last sequence number and hash) of this ledger chain from the
+    /// database. Call it after a failed transaction.
     pub async fn reload(&mut self, store: &Store) -> Result<(), db::Error> {
         // Reset first. The read may fail too, and without a head row nothing would reject an uncommitted head.
         self.rolled_back();
@@ -75,7 +77,8 @@ impl Chain {
         Ok(())
     }
 
-    /// Continues from the stored head, if there is one.
+    /// Makes this writer continue from the chain's stored `head`, noting whether another key signed it, and discards
+    /// uncommitted appends. With `None`, the writer keeps its current head.
     fn continue_from(&mut self, head: Option<WriterHead>) {
         if let Some(head) = head {
             self.is_foreign = unverified_head::is_foreign(&self.key, &self.name, &head);
@@ -84,14 +87,15 @@ impl Chain {
         self.rolled_back();
     }
 
-    /// Discards the pending appends so that the work can be retried. Does not reload the head, because another writer may
-    /// have done the same work.
+    /// Discards the ledger entries appended in a transaction that was rolled back, so that the work can be retried. Does not
+    /// reload the chain's head, because another writer may have done the same work.
     pub fn rolled_back(&mut self) {
         self.checkpointed = self.seq - self.seq % CHECKPOINT_EVERY;
         self.pending = None;
     }
 
-    /// Appends rows; call [`Self::committed`] after the transaction has committed, or [`Self::reload`] if it failed.
+    /// Appends `entries` to this hash chain of the audit ledger and signs its new head, within `tx`. Call [`Self::committed`]
+    /// after the transaction has committed, or [`Self::reload`] if it failed.
     pub async fn append<B: Serialize + Sync>(&mut self, tx: &mut Tx, entries: &[Entry<B>]) -> Result<(), db::Error> {
         if entries.is_empty() {
             return Ok(());
@@ -157,7 +161,8 @@ struct PendingRows<'c> {
 }
 
 impl PendingRows<'_> {
-    /// Advances the hash chain by one entry and returns its columns. The body is serialized into `text`.
+    /// Advances the chain's sequence number and hash by one ledger entry. Returns its columns: kind, event id, system, day,
+    /// dataset and body. `text` is the buffer that the body is serialized into.
     fn next<'e, B: Serialize>(&mut self, entry: &'e Entry<B>, text: &'e mut Vec<u8>) -> [&'e str; 6] {
         text.clear();
         let body =
@@ -191,8 +196,8 @@ impl PendingRows<'_> {
     }
 }
 
-/// Appends to a chain that several processes share, in the caller's transaction. Writers wait for a lock instead of failing
-/// at commit. Uses no second connection, because waiting writers may hold all others.
+/// Appends `entries` to the audit ledger chain `name`, which several processes share, in the caller's transaction. Writers wait
+/// for a lock instead of failing at commit. Uses no second connection, because waiting writers may hold all others.
 ///
 /// # Errors
 /// The database failed.

@@ -21,14 +21,15 @@ pub(super) enum ChainSegment {
     Stored(Vec<LedgerRow>),
 }
 
-/// Returns the segment after `seq`. Queries the database first: a part is registered before its rows are deleted, so no row
-/// can be missed.
+/// Returns what follows entry `seq` in a ledger chain: the archive file that holds the next entries, or else a page of database
+/// rows. Queries the database first: an archive file is registered before its rows are deleted, so no row can be missed.
 pub(super) async fn next_segment(store: &Store, chain: &str, seq: i64) -> Result<ChainSegment, Error> {
     let rows = chains::rows_after(store, chain, seq, page::LINES).await?;
     Ok(part_after(store, chain, seq).await?.map_or(ChainSegment::Stored(rows), ChainSegment::Archived))
 }
 
-/// Lists the chains with rows in the database or the archive, with or without a signed head.
+/// Lists the names of the audit ledger's hash chains that have rows in the database or the archive, with or without a signed
+/// head.
 ///
 /// # Errors
 /// The database failed.
@@ -37,7 +38,8 @@ pub async fn chains(store: &Store) -> Result<BTreeSet<String>, Error> {
     Ok(archive::parts_with_errors(store).await?.0.into_iter().map(|part| part.chain).chain(stored).collect())
 }
 
-/// Returns errors for rows and parts that are too damaged to be reached by reading the chains.
+/// Returns errors for ledger rows and archive file records in the database that are so damaged that reading the chains in order
+/// would miss them.
 ///
 /// # Errors
 /// The database failed.
@@ -70,10 +72,11 @@ impl DayFilter<'_> {
     }
 }
 
-/// Returns the next rows after `seq` and the position to continue from, or `None` at the end.
+/// Returns the next entries of a ledger chain after `seq`, from the archive or the database, and the sequence number to
+/// continue from. Returns `None` at the end.
 ///
-/// A modified or unreadable archive file is added to `faults`, and the position comes from the database, not the file. With
-/// `day`, parts without that day are skipped, but rows of other days may still be returned.
+/// A modified or unreadable archive file is added to `faults`, and the sequence number comes from the database, not the file.
+/// With `day`, archive files without that day are skipped, but entries of other days may still be returned.
 ///
 /// # Errors
 /// The database failed.

@@ -22,11 +22,11 @@ pub struct Holder {
     pub is_opaque: bool,
 }
 
-/// The receivers that hold one object, with the version that each has.
+/// The partners that hold one source record, with the version that each was last sent.
 pub type Holders = BTreeMap<String, Holder>;
 
-/// Returns the holders of each object. The inner error means that the ledger is damaged or its archive unavailable, and a
-/// retry will not help.
+/// Finds from the audit ledger which partners hold each source record (by object ID): those sent a version and no withdrawal
+/// since. The inner error means that the ledger is damaged or its archive unavailable, and a retry will not help.
 ///
 /// # Errors
 /// The database failed.
@@ -46,7 +46,8 @@ pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<Str
     Ok(Ok(found))
 }
 
-/// Returns, by object and receiver, whether the last thing sent was a withdrawal. Does not read the archive.
+/// Returns, for each (object ID of a source record, partner) pair that was sent anything, whether the last thing sent was a
+/// withdrawal, which tells the partner to delete the record. Does not read the ledger archive.
 ///
 /// # Errors
 /// The database failed.
@@ -68,8 +69,9 @@ pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String,
     Ok(withdrawn)
 }
 
-/// Returns the receipts of the withdrawals of the versions in `lines`. They are found by object, because a withdrawal names
-/// no person and its cause may name another.
+/// Returns the `delivered` ledger rows of the withdrawals (delete events) that told partners to drop the record versions in
+/// `lines`. They are found by the source record's object ID, because a withdrawal names no person and the event that caused it
+/// may name another.
 ///
 /// # Errors
 /// The database failed, or a relevant part of the archive cannot be read.
@@ -101,7 +103,8 @@ pub async fn withdrawals(store: &Store, lines: &[LedgerRow]) -> Result<Vec<Ledge
     Ok(receipts)
 }
 
-/// Sorts rows in write order. The clock may have been set back, so timestamps only order rows of different chains.
+/// Sorts ledger rows in write order. The clock may have been set back, so each row's `at` is raised to at least that of its
+/// predecessors in the chain, and timestamps only order rows of different chains.
 fn in_order(mut lines: Vec<LedgerRow>) -> Vec<LedgerRow> {
     lines.sort_by(|one, other| (&one.chain, one.seq).cmp(&(&other.chain, other.seq)));
     for chain in lines.chunk_by_mut(|one, other| one.chain == other.chain) {

@@ -38,7 +38,7 @@ pub use repository::arrival;
 /// The type of event that a ledger row records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// The router has counted this occurrence.
+    /// The router has counted this appearance of the record.
     Received,
     /// The record was dispatched to the subscriptions named in the body.
     Dispatched,
@@ -46,11 +46,11 @@ pub enum Kind {
     Delivered,
     /// The record was rejected as invalid.
     Rejected,
-    /// The record was parked, which blocks its key.
+    /// The record was parked as a dead letter, which blocks later records with its partition key.
     Parked,
     /// The record was passed on, but its case made an illegal transition or had a short notice period.
     Flagged,
-    /// The record is older than the latest version of its object.
+    /// The record is older than the latest version that the hub has of it.
     Superseded,
     /// The source sent the same content again.
     Duplicate,
@@ -73,13 +73,14 @@ pub enum Kind {
     Seen,
     /// A console login, logout or rejected login.
     Login,
-    /// A verification was requested under an authorisation, or the owner of a disputed record was asked.
+    /// An asset verification was requested under a citizen's authorisation, or the system that owns a disputed record was asked
+    /// about it.
     Asked,
-    /// A verification or an answer was refused.
+    /// An asset verification request, or a provider's answer, was rejected.
     Refused,
-    /// A provider, or the owner of a disputed record, has answered.
+    /// A verification provider, such as a bank, or the system that owns a disputed record has answered.
     Answered,
-    /// A report was issued.
+    /// An asset verification report was issued.
     Reported,
     /// An authorisation was stored.
     Authorised,

@@ -7,7 +7,7 @@ use db::{Error, Store};
 
 pub use crate::row::LedgerRow;
 
-/// Returns all ledger rows of these events, oldest first.
+/// Returns all audit ledger rows with these event IDs, from the database and the archive, oldest first.
 ///
 /// # Errors
 /// The database failed, or a relevant part of the archive cannot be read.
@@ -15,7 +15,8 @@ pub async fn of<S: AsRef<str>>(store: &Store, events: impl IntoIterator<Item = S
     in_chains(store, events.into_iter().map(|event| event.as_ref().to_owned()).collect(), |_| true).await
 }
 
-/// Returns the events' rows from the database only. Opens packs only in the chains that `chains` accepts.
+/// Returns the ledger rows with these event IDs from the database, ignoring the archive. Packs (many entries compressed into
+/// one row) are searched only in the chains whose name `chains` accepts.
 ///
 /// # Errors
 /// The database failed, or a relevant pack was modified.
@@ -37,12 +38,14 @@ async fn in_chains(store: &Store, events: BTreeSet<String>, chains: fn(&str) -> 
     Ok(lines)
 }
 
-/// Returns whether a chain can contain `received` rows.
+/// Returns whether the ledger chain with this name can contain the router's `received` entries. Only the `deliver.*` chains
+/// cannot.
 pub fn may_contain_received(chain: &str) -> bool {
     !chain.starts_with("deliver.")
 }
 
-/// Returns the `received` rows of these events, which name their receivers and persons.
+/// Returns the router's `received` ledger entries for these event IDs, oldest first. They name the partners that each event was
+/// routed to and the persons it concerns.
 ///
 /// # Errors
 /// As for [`of`].
@@ -53,7 +56,8 @@ pub async fn received<S: AsRef<str>>(store: &Store, events: impl IntoIterator<It
     Ok(lines)
 }
 
-/// Returns the archived occurrences of these events, whose arrival rows may have been purged.
+/// Returns the occurrence IDs (one per appearance of a record at its source) in the archived `received` ledger entries of these
+/// events. Retention may already have deleted them from the `arrival` table.
 ///
 /// # Errors
 /// The database failed, or a relevant part of the archive cannot be read.
@@ -66,7 +70,8 @@ pub async fn archived_occurrences(store: &Store, events: BTreeSet<String>) -> Re
     Ok(received.filter_map(|line| line.body_json()["occurrence"].as_str().map(str::to_owned)).collect())
 }
 
-/// Returns the ledger rows of all events about these person keys, each with its key, oldest first.
+/// Returns the ledger rows of all events about the persons with these `keys` (the hub's person IDs), as (person key, row),
+/// oldest first.
 ///
 /// # Errors
 /// As for [`of`].
@@ -80,7 +85,8 @@ pub async fn of_persons<S: AsRef<str>>(
     with_person_keys(store, keys).await
 }
 
-/// Given `(event id, person key)` pairs, returns the events' ledger rows, each with its person key.
+/// Given pairs of event id and person key (the hub's ID of a person), returns the events' ledger rows as (person key, row),
+/// oldest first. A row is repeated for each person of its event.
 ///
 /// # Errors
 /// As for [`of`].

@@ -15,7 +15,8 @@ const MAX_SCHEMA_VERSION: u32 = 32;
 /// An event's id, system, dataset and subject.
 pub type EventIdentity<'a> = [&'a str; 4];
 
-/// Returns the object id of each event that has a `received` row in `lines`.
+/// Maps the event id of each `received` ledger row in `lines` to its object id, the ID that the source record keeps across all
+/// its versions.
 ///
 /// # Errors
 /// The database failed.
@@ -30,8 +31,8 @@ pub async fn of(store: &Store, lines: &[LedgerRow]) -> Result<BTreeMap<String, S
     Ok(events.into_iter().zip(named).map(|(event, schema)| (event[0].to_owned(), object(event, &schema))).collect())
 }
 
-/// Returns, for each event, the schema that identifies its object: version 1, unless the database knows the event under one
-/// of the `later` versions.
+/// Returns, for each event, the schema ID from which its source record's object id is derived. That is `<dataset>/v1`, unless
+/// the database knows the event under one of the `later` major versions.
 ///
 /// # Errors
 /// The database failed.

@@ -8,7 +8,8 @@ use db::{Error, Store, Tx};
 
 pub use crate::repository::receipts::{receivers_with_outstanding as receivers, some_are_uncounted};
 
-/// Adds to receivers' outstanding counts, in the transaction that counts the same deliveries for reconciliation.
+/// Applies `changes`, pairs of partner and signed difference, to each partner's count of deliveries that are dispatched but not
+/// finished. Call it in the transaction that counts the same deliveries for reconciliation.
 ///
 /// # Errors
 /// The database failed.
@@ -24,9 +25,9 @@ pub async fn add<S: AsRef<str> + Sync>(tx: &mut Tx, changes: &[(S, i64)]) -> Res
     receipts::add_outstanding(tx, &sums).await
 }
 
-/// Merges each receiver's rows into one.
+/// Compacts the stored changes to each partner's count of unfinished deliveries into one row per partner.
 ///
-/// Negative totals of `quiet` receivers, which have nothing in flight, are reset. They come from deliveries sent before
+/// Negative totals of the `quiet` partners, which have nothing in flight, are reset. They come from deliveries sent before
 /// counting began, and would hide lost ones.
 ///
 /// # Errors

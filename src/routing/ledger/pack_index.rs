@@ -27,7 +27,8 @@ const PACKS_PER_QUERY: usize = 32;
 pub(super) struct PackIndex(PackIndexRows);
 
 impl PackIndex {
-    /// Indexes the pack at `seq` under the event ids of its rows.
+    /// Adds in-memory index rows that map the ids in `events` to the pack (many ledger entries compressed into one table row)
+    /// at sequence number `seq`.
     pub fn add<'e>(&mut self, seq: i64, events: impl Iterator<Item = &'e str>) {
         let events = Vec::from_iter(events.collect::<BTreeSet<_>>());
         for neighbours in events.chunk_by(|one, other| head(one, NEIGHBOUR_PREFIX_LEN) == head(other, NEIGHBOUR_PREFIX_LEN)) {
@@ -45,7 +46,8 @@ impl PackIndex {
         }
     }
 
-    /// Expands the packs among `rows`. Returns all ledger rows and the index of those packs.
+    /// Expands each pack (many ledger entries compressed into one table row) in `rows` into its entries. Returns all entries,
+    /// and the event id index that those packs should have.
     pub fn unpack(rows: Vec<LedgerRow>) -> (Vec<LedgerRow>, Self) {
         let (mut all, mut index) = (Vec::new(), Self::default());
         for row in rows {
@@ -67,7 +69,8 @@ impl PackIndex {
         chains::delete_pack_index(tx, chain, &self.0).await
     }
 
-    /// Returns the packs that still exist but lack an index row in the database.
+    /// Returns the sequence numbers of the packs (rows of compressed ledger entries) in `chain` that still exist, but for which
+    /// the database lacks a row of this index.
     pub async fn unindexed_packs(&self, store: &Store, chain: &str) -> Result<Vec<i64>, Error> {
         chains::unindexed_packs(store, chain, &self.0).await
     }
@@ -81,7 +84,8 @@ fn tail(id: &str) -> &str {
     id.get(id.len().saturating_sub(TAIL)..).unwrap_or(id)
 }
 
-/// Returns the packed rows of these events, from the chains that `is_wanted` accepts.
+/// Returns the ledger entries with these event ids that are stored in packs (many entries compressed into one table row), from
+/// the chains whose name `is_wanted` accepts. Fails if such a pack was modified.
 pub(super) async fn lines(
     store: &Store,
     events: &BTreeSet<String>,
@@ -100,7 +104,8 @@ pub(super) async fn lines(
     Ok(found)
 }
 
-/// Builds the error for a modified pack. Skipping the pack would give a wrong answer.
+/// Builds the error for a ledger table `row` whose compressed entries cannot be read or no longer match its hash. Skipping the
+/// row would give a wrong answer.
 fn modified_pack_error(row: &LedgerRow) -> Error {
     let fault =
         Fault::new(BROKEN, "the pack that ends at this row was modified").in_file(&row.chain).at_row(row.seq.unsigned_abs());

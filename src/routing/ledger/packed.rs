@@ -22,14 +22,15 @@ struct Body<'a> {
     lines: &'a str,
 }
 
-/// Builds the `body` column of a pack row.
+/// Builds the JSON `body` column of a pack, a table row that holds many ledger entries. It contains the hash before the first
+/// entry, and `lines` compressed and in base64.
 pub(super) fn body(previous_hash: &str, lines: &Pack) -> Result<String, Error> {
     let lines = STANDARD.encode(lines.compressed()?);
     serde_json::to_string(&Body { before: previous_hash, lines: &lines }).map_err(|error| Error::Failed(error.to_string()))
 }
 
-/// Unpacks a pack row. Returns `None` if it is not a pack, if the entries do not produce its hash, or if its other columns,
-/// which no hash covers, are not empty.
+/// Expands a pack (a table row of many compressed ledger entries) into its entries. Returns `None` if the row is not a pack, if
+/// the entries do not produce its hash, or if its other columns, which no hash covers, are not empty.
 pub(super) fn lines(row: &LedgerRow) -> Option<Vec<LedgerRow>> {
     let is_pack =
         row.kind == PACK_KIND && [&row.event_id, &row.system, &row.bookdate, &row.dataset].iter().all(|text| text.is_empty());
@@ -59,7 +60,8 @@ pub(super) fn lines(row: &LedgerRow) -> Option<Vec<LedgerRow>> {
     (lines.last()?.hash == row.hash).then_some(lines)
 }
 
-/// Returns the entries of a pack, or the row itself. A modified pack is returned as is, so that it visibly breaks its chain.
+/// Returns the ledger entries in a table row: all of them for a pack of compressed entries, and otherwise the row itself. A
+/// modified pack is returned as is, so that it visibly breaks its chain.
 pub(super) fn unpacked(row: LedgerRow) -> Vec<LedgerRow> {
     lines(&row).unwrap_or_else(|| vec![row])
 }

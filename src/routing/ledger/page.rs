@@ -9,8 +9,8 @@ pub use crate::repository::chains::chains_with_rows as chains;
 /// The number of entries per page, not counting the rest of a pack.
 pub const LINES: i64 = 2_000;
 
-/// Returns errors for SQLite rows that paging would miss. A row whose `chain` is not text belongs to no chain, and a text
-/// `seq` sorts after all numbers.
+/// Returns errors for damaged SQLite ledger rows that paging through the chains would miss. A row whose `chain` is not text
+/// belongs to no chain, and a text `seq` sorts after all numbers. Always empty on PostgreSQL.
 ///
 /// # Errors
 /// The database failed.
@@ -31,7 +31,8 @@ pub(super) async fn misplaced(store: &Store) -> Result<Vec<Fault>, Error> {
     Ok(faults)
 }
 
-/// Returns about `lines` entries after `seq`, in order. Empty at the end of the chain.
+/// Returns about `lines` entries of a ledger chain after the sequence number `seq`, in order, from the database only. Empty at
+/// the end of the chain.
 ///
 /// # Errors
 /// The database failed.
@@ -39,8 +40,8 @@ pub async fn entries_after(store: &Store, chain: &str, seq: i64, lines: i64) -> 
     Ok(chains::rows_after(store, chain, seq, lines).await?.into_iter().flat_map(unpacked).filter(|line| line.seq > seq).collect())
 }
 
-/// Returns about `lines` entries before `seq`, newest first. `seq` must be the start of a batch or page. Empty at the start
-/// of the chain.
+/// Returns about `lines` entries of a ledger chain before the sequence number `seq`, newest first, from the database only.
+/// `seq` must be the first entry of an append or of a page already read. Empty at the start of the chain.
 ///
 /// # Errors
 /// The database failed.
@@ -48,7 +49,8 @@ pub async fn before(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<
     Ok(chains::rows_before(store, chain, seq, lines).await?.into_iter().flat_map(unpacked).rev().collect())
 }
 
-/// Searches backwards from `seq` for the first entry that matches `wanted`.
+/// Returns the newest entry of a ledger chain before the sequence number `seq` that matches `wanted`, or `None`. The archive is
+/// not searched.
 ///
 /// # Errors
 /// The database failed.
@@ -68,8 +70,8 @@ pub async fn find(
     }
 }
 
-/// Returns the sequence number of the first entry written at or after `moment`, or one past the last. Uses binary search,
-/// because entries are in time order and there is no index on time.
+/// Returns the sequence number of a ledger chain's first entry in the database written at or after `moment` (Unix
+/// milliseconds), or one past the last. Uses binary search, because entries are in time order and there is no index on time.
 ///
 /// # Errors
 /// The database failed.

@@ -13,7 +13,8 @@ pub use crate::repository::receipts::Receipt;
 /// The number of archived deliveries looked up in the database per query.
 const LOOKUP_BATCH: usize = 5_000;
 
-/// Formats a lake receipt, with which any Delta reader can find the transaction in the table.
+/// Formats the receipt for a delivery to the data lake as `delta:<app_id>@<transaction>`, with which any Delta Lake reader can
+/// find the transaction in the table.
 pub fn of_lake(app_id: &str, transaction: i64) -> String {
     format!("delta:{app_id}@{transaction}")
 }
@@ -33,7 +34,8 @@ pub struct Receipts {
 }
 
 impl Receipts {
-    /// Starts reading the receipts in `[from, to)`.
+    /// Creates a reader for the delivery receipts of the partner `subscription` in `[from, to)` (Unix milliseconds), from both
+    /// the database and the ledger archive.
     ///
     /// # Errors
     /// The database failed, or a relevant part of the archive cannot be read.
@@ -44,7 +46,8 @@ impl Receipts {
         Ok(all)
     }
 
-    /// Returns the next slice, which may be empty, or `None` at the end.
+    /// Returns the delivery receipts of the next time slice, oldest first, or `None` at the end of the range. A slice may be
+    /// empty.
     ///
     /// # Errors
     /// The database failed, or a relevant part of the archive cannot be read.
@@ -62,8 +65,8 @@ impl Receipts {
         Ok(Some(receipts))
     }
 
-    /// Returns the end of the next slice: after a few thousand receipts, or at the end of an archive part, because each part
-    /// is read whole.
+    /// Returns the exclusive end time, in Unix milliseconds, of the next slice of receipts to read: after about 5,000 receipts,
+    /// or at the end of an archive file, because each file is read whole.
     async fn end_of_slice(&self) -> Result<i64, Error> {
         let last = receipts::last_time_of_slice(&self.store, &self.subscription, self.from, self.time.end).await?;
         let slice = self.from..last.map_or(self.time.end, |at| at + 1);
@@ -83,7 +86,7 @@ impl Receipts {
         Ok(())
     }
 
-    /// Adds the slice's receipts that exist only in the archive.
+    /// Appends to `receipts` the delivery receipts in the time range `slice` that exist only in the ledger archive.
     async fn add_archived(&self, receipts: &mut Vec<Receipt>, slice: &Range<i64>) -> Result<(), Error> {
         let mut archived = Vec::new();
         for (part, time) in &self.parts {
@@ -121,8 +124,8 @@ pub fn from_ledger_row(line: &line::LedgerRow) -> Option<Receipt> {
     Some(Receipt { at: line.at, delivery: body["delivery"].as_str()?.to_owned(), ack: body["receipt"].as_str()?.to_owned() })
 }
 
-/// Returns whether a receiver may have had a delivery in `[from, to)`. Archive files are not opened, so a part counts for its
-/// whole time range.
+/// Returns whether the partner `subscription` may have accepted a delivery in `[from, to)` (Unix milliseconds). Ledger archive
+/// files are not opened, so each counts for its whole time range.
 ///
 /// # Errors
 /// The database failed.
@@ -145,8 +148,8 @@ pub async fn proven(store: &Store, events: Vec<String>) -> Result<Vec<Receipt>, 
     Ok(lines.iter().filter(|line| line.is(Kind::Delivered)).filter_map(from_ledger_row).collect())
 }
 
-/// Returns the event id of any of these deliveries that has a receipt. There is no index from a delivery to its ledger row,
-/// so the search starts from the receipt's chain and time.
+/// Picks any one of the delivery ids in `deliveries` that has a receipt, and returns the id of the delivered event, or `None`.
+/// There is no index from a delivery to its ledger row, so the search starts from the receipt's partner and time.
 ///
 /// # Errors
 /// The database failed.

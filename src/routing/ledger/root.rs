@@ -26,7 +26,8 @@ pub use crate::{repository::chains::ChainHead, signature::Root};
 type RowRef<'a> = (&'a str, i64);
 
 impl Root {
-    /// Creates a root from the current heads. A head that the hub did not sign is left out and reported as an error.
+    /// Creates a ledger root: a signed snapshot of the last sequence number and hash of every chain. A chain head that the hub
+    /// did not sign is left out, and its error is returned beside the root.
     ///
     /// # Errors
     /// The database failed.
@@ -48,7 +49,8 @@ impl Root {
         Self { signature, key: hex::encode(key.verifying_key().as_bytes()), ..self }
     }
 
-    /// Returns whether this root should be stored after `last`: it has a new chain, or more rows on a different day.
+    /// Returns whether this snapshot of the ledger's chain heads should be stored, given the `last` stored one: it has a new
+    /// chain, or it differs and was taken on another day.
     fn is_due(&self, last: &Self) -> bool {
         let is_new = |head: &ChainHead| last.chains.iter().all(|previous| previous.chain != head.chain);
         self.chains.iter().any(is_new) || (self.chains != last.chains && self.at.get(..10) != last.at.get(..10))
@@ -59,7 +61,8 @@ impl Root {
     }
 }
 
-/// Compares the ledger with these roots, and returns errors for invalid signatures and for missing or changed rows.
+/// Checks the audit ledger against `roots`, earlier signed snapshots of its chain heads. Returns errors for roots that none of
+/// `keys` signed, and for recorded rows that are now missing or changed.
 ///
 /// # Errors
 /// The database failed.
@@ -86,8 +89,10 @@ pub async fn compare(roots: &[Root], store: &Store, keys: &[VerifyingKey]) -> Re
     Ok(faults)
 }
 
-/// Stores a new root if one is due, and returns the errors of [`Root::take`] in any case. Of concurrent callers, one
-/// succeeds. Earlier roots are never replaced, because they may prove a removed chain.
+/// Stores a ledger root (a signed snapshot of all chain heads) if there is a new chain, or the heads changed and the last root
+/// is from another day. Always returns the errors for heads that the hub did not sign.
+///
+/// Of concurrent callers, one succeeds. Earlier roots are never replaced, because they may prove a removed chain.
 ///
 /// # Errors
 /// The database failed.
@@ -100,12 +105,14 @@ pub async fn store_if_due(store: &Store, keys: &Keys) -> Result<Vec<Fault>, Erro
     Ok(faults)
 }
 
-/// Returns the last stored root and its number.
+/// Returns the number and content of the last stored ledger root (a signed snapshot of all chain heads). The number is 0 if
+/// none is stored, and the root is `None` if it is absent or damaged.
 async fn newest(store: &Store) -> Result<(i64, Option<Root>), Error> {
     Ok(chains::newest_root(store).await?.map_or((0, None), |stored| (stored.seq, Root::parse(&stored))))
 }
 
-/// Returns the write time, in Unix milliseconds, of the oldest row that `now` covers and the last stored root does not.
+/// Returns the write time, in Unix milliseconds, of the oldest ledger row that `now`, a current snapshot of all chain heads,
+/// covers and the last stored snapshot does not. Returns `None` if there is no such row.
 ///
 /// # Errors
 /// The database failed.
@@ -121,7 +128,8 @@ pub async fn uncovered_since(store: &Store, now: &Root) -> Result<Option<i64>, E
     Ok(times.into_iter().min())
 }
 
-/// Re-signs the stored roots that the previous key signed, and returns their number.
+/// During a key rotation, signs with `key` each stored ledger root (a snapshot of all chain heads) that `old_key` signed.
+/// Returns their number.
 pub async fn resign_roots(store: &Store, old_key: &VerifyingKey, key: &SigningKey) -> Result<u64, Error> {
     let mut count = 0;
     for (seq, root) in stored_roots(store, std::slice::from_ref(old_key)).await? {
@@ -131,8 +139,9 @@ pub async fn resign_roots(store: &Store, old_key: &VerifyingKey, key: &SigningKe
     Ok(count)
 }
 
-/// Looks up row hashes in the database and the archive, reading each file once. A missing row gives `None`. An unreadable row
-/// is omitted, because its chain's verification reports it and must not be aborted.
+/// Looks up the hashes of ledger rows, given as (chain, sequence number), in the database and the archive, reading each file
+/// once. A missing row maps to `None`. An unreadable row is omitted, because its chain's verification reports it and must not
+/// be aborted.
 async fn hashes<'a>(store: &Store, rows: BTreeSet<RowRef<'a>>) -> Result<BTreeMap<RowRef<'a>, Option<String>>, Error> {
     let mut hashes = BTreeMap::new();
     for (chain, seq) in rows {

@@ -33,14 +33,16 @@ pub struct LedgerRow {
 }
 
 impl LedgerRow {
-    /// Creates a placeholder for an undecodable row. Its hash still allows the next row to be verified.
+    /// Creates a placeholder for a ledger row whose columns cannot be decoded. It keeps the stored `hash`, so that the next row
+    /// can still be verified.
     pub(super) fn unreadable(chain: &str, seq: i64, hash: &str) -> Self {
         let [chain, kind, event_id, system, bookdate, dataset, body, hash] =
             [chain, UNREADABLE, "", "", "", "", "", hash].map(str::to_owned);
         Self { chain, seq, at: 0, kind, event_id, system, bookdate, dataset, body, hash }
     }
 
-    /// Returns whether this is an undecodable row or a pack that could not be opened. Its content and day are unknown.
+    /// Returns whether this is a placeholder for an undecodable ledger row, or a pack of compressed entries that could not be
+    /// expanded. Its content and day are unknown.
     pub fn is_unreadable(&self) -> bool {
         self.kind == UNREADABLE || self.kind == PACK_KIND
     }
@@ -58,15 +60,15 @@ impl LedgerRow {
         serde_json::from_str(&self.body).unwrap_or_default()
     }
 
-    /// Computes this row's hash, given the previous hash and its sequence number.
+    /// Computes the hash that this ledger row should have at position `seq` of its chain, after a row with `previous_hash`.
     pub(super) fn hash_after(&self, previous_hash: &str, seq: i64) -> String {
         let columns = [&self.kind, &self.event_id, &self.system, &self.bookdate, &self.dataset, &self.body].map(String::as_str);
         row_hash(previous_hash, &self.chain, seq, self.at, columns)
     }
 }
 
-/// Hashes a row: SHA-256 over the previous hash, the sequence number, the time and each length-prefixed column. The result is
-/// encoded so that it never looks like an ID number.
+/// Computes an audit ledger row's chain hash: SHA-256 over the previous hash, sequence number, time, chain name and `columns`
+/// (kind, event id, system, day, dataset and body). The result is encoded so that it never looks like a resident ID number.
 pub fn row_hash(previous_hash: &str, chain: &str, seq: i64, at: i64, columns: [&str; 6]) -> String {
     let prefix = [previous_hash.as_bytes(), &seq.to_be_bytes(), &at.to_be_bytes()].concat();
     unlike_numbers(&sha256(&framed(&prefix, std::iter::once(chain).chain(columns))))

@@ -10,17 +10,19 @@ use crate::{
 use db::{Error, Store};
 use errors::Fault;
 
-/// Returns the text that a head's signature covers.
+/// Returns the text that is signed for the head of an audit ledger chain: a fixed header, the chain name, and the last entry's
+/// sequence number and hash.
 pub fn head_text(chain: &str, seq: i64, hash: &str) -> String {
     format!("civilhub ledger head\n{chain}\n{seq}\n{hash}")
 }
 
-/// Signs a chain's head.
+/// Returns the Ed25519 signature, in hex, over an audit ledger chain's name and the sequence number and hash of its last entry.
 pub(super) fn sign(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> String {
     hex::encode(key.sign(head_text(chain, seq, hash).as_bytes()).to_bytes())
 }
 
-/// Returns an error if none of these keys signed the head or checkpoint.
+/// Returns an error if a ledger chain's stored head or checkpoint is damaged or was signed by none of `keys`, and `None` if it
+/// is valid.
 pub(super) fn check_signature(stored: &StoredHead, keys: &[VerifyingKey]) -> Option<Fault> {
     let ChainHead { chain, seq, hash } = &stored.head;
     let (text, bytes) = (head_text(chain, *seq, hash), hex::decode(&stored.signature).unwrap_or_default());
@@ -48,7 +50,8 @@ pub struct Root {
 }
 
 impl Root {
-    /// Parses a stored root. Returns `None` if it is damaged.
+    /// Parses the stored JSON of a ledger root (a snapshot of all chain heads), without checking its signature. Returns `None`
+    /// if it is damaged.
     pub(super) fn parse(stored: &StoredRoot) -> Option<Self> {
         serde_json::from_str(&stored.json).ok().filter(|_| stored.is_intact)
     }
@@ -59,14 +62,16 @@ impl Root {
             .is_ok_and(|signature| keys.iter().any(|key| key.verify(self.text().as_bytes(), &signature).is_ok()))
     }
 
-    /// Returns the signed text, with one line per chain.
+    /// Returns the text that this ledger root's signature covers: its time, then one line per chain with name, last sequence
+    /// number and hash.
     pub fn text(&self) -> String {
         let line = |head: &ChainHead| format!("{} {} {}\n", head.chain, head.seq, head.hash);
         format!("civilhub ledger root\n{}\n{}", self.at, self.chains.iter().map(line).collect::<String>())
     }
 }
 
-/// Returns the stored roots with their numbers. A root that these keys did not sign is `None`.
+/// Returns the stored ledger roots (signed snapshots of all chain heads) with their numbers, oldest first. A root that is
+/// damaged, or that none of `keys` signed, is `None`.
 pub(super) async fn stored_roots(store: &Store, keys: &[VerifyingKey]) -> Result<Vec<(i64, Option<Root>)>, Error> {
     let roots = chains::roots(store).await?;
     Ok(roots.iter().map(|stored| (stored.seq, Root::parse(stored).filter(|root| root.is_signed(keys)))).collect())

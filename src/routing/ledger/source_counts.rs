@@ -11,7 +11,8 @@ use settings::keys::Keys;
 /// The number of messages per statement.
 const PAGE: usize = 512;
 
-/// Adds published records and rejected rows to a system's reconciliation day.
+/// Adds `records` published and `rejected` rows to the source system's reconciliation totals for `day`. Writes nothing if both
+/// are 0.
 pub async fn add(tx: &mut Tx, system: &str, day: &str, records: i64, rejected: i64) -> Result<(), Error> {
     if (records, rejected) == (0, 0) {
         return Ok(());
@@ -19,8 +20,8 @@ pub async fn add(tx: &mut Tx, system: &str, day: &str, records: i64, rejected: i
     books::add_handed_over(tx, system, day, records, rejected).await
 }
 
-/// Counts confirmed records that no source could send again, and saves their messages in an outbox. The `router` role deletes
-/// them once they are routed, or republishes them.
+/// Adds events that the bus has confirmed, and that no source could send again, to their systems' reconciliation totals, and
+/// saves them encrypted in an outbox. The `router` role deletes them once they are routed, or republishes them.
 ///
 /// # Errors
 /// The database failed.
@@ -39,11 +40,11 @@ pub async fn count_and_save(tx: &mut Tx, keys: &Keys, events: &[Event]) -> Resul
     Ok(())
 }
 
-/// Saves the messages of a file received at `taken` in the outbox, one page per transaction. The caller then counts them with
-/// [`add`].
+/// Saves the events of a file received at `taken` (Unix milliseconds) in the outbox of records awaiting routing, 512 per
+/// transaction. The caller then counts them with [`add`].
 ///
-/// A file has tens of thousands of rows, and on SQLite one long transaction would block hospitals. Every retry gives a row
-/// the same ordinal.
+/// A file has tens of thousands of rows, and on SQLite one long transaction would block hospitals' settlements. Every retry
+/// gives a row the same sort position.
 ///
 /// # Errors
 /// The database failed.
@@ -54,7 +55,8 @@ pub async fn save_in_pages(store: &Store, keys: &Keys, events: &[Event], taken: 
     Ok(())
 }
 
-/// Yields the outbox messages page by page, encrypting lazily. Their ordinals are based on the time `at`.
+/// Splits `events` into pages of 512 outbox messages, encrypting each page only when it is requested. Their sort positions
+/// count up from a base derived from `at` (Unix milliseconds).
 fn pages(keys: &Keys, events: &[Event], at: i64) -> impl Iterator<Item = OutboxPage> {
     let mut ordinal = at.saturating_mul(1_000_000);
     events.chunks(PAGE).map(move |page| {

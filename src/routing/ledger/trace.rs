@@ -38,7 +38,7 @@ pub async fn trace(store: &Store, id: &str) -> Result<Vec<TraceStep>, Error> {
     steps(store, &event).await
 }
 
-/// The steps of an event, oldest first.
+/// Returns the history of the event with this id, oldest first: one step for each of its audit ledger entries and dead letters.
 pub async fn steps(store: &Store, event: &str) -> Result<Vec<TraceStep>, Error> {
     let mut steps = Vec::new();
     for line in line::of(store, [event]).await? {
@@ -58,8 +58,8 @@ pub async fn steps(store: &Store, event: &str) -> Result<Vec<TraceStep>, Error> 
     Ok(in_order(steps))
 }
 
-/// Sorts steps by time, with `received` first for each occurrence. A receiver may get a record before the router has
-/// committed its count.
+/// Sorts the steps of a record's history by time, but puts `received` before all other steps with the same occurrence ID. A
+/// partner may get a record before the router has committed that entry.
 fn in_order(mut steps: Vec<TraceStep>) -> Vec<TraceStep> {
     let occurrence = |step: &TraceStep| step.detail["occurrence"].as_str().unwrap_or_default().to_owned();
     let mut first: BTreeMap<String, i64> = BTreeMap::new();
@@ -73,7 +73,8 @@ fn in_order(mut steps: Vec<TraceStep>) -> Vec<TraceStep> {
     steps
 }
 
-/// Resolves an event, occurrence or dead letter id to its event id, using only indexed lookups.
+/// Returns the id of the event that `id` belongs to, using only indexed lookups in the ledger, dead letters and archive. `id`
+/// is an event, occurrence or dead letter id. Returns `None` if it is not found that way.
 pub async fn by_index(store: &Store, id: &str) -> Result<Option<String>, Error> {
     if !line::stored(store, &[id.to_owned()].into(), |_| true).await?.is_empty() {
         return Ok(Some(id.to_owned()));
@@ -84,7 +85,8 @@ pub async fn by_index(store: &Store, id: &str) -> Result<Option<String>, Error> 
     }
 }
 
-/// Resolves any kind of id to its event id. Returns the id itself if it is not found.
+/// Returns the id of the event that an event, occurrence, delivery or dead letter `id` belongs to. Returns `id` itself if it is
+/// not found.
 async fn event_of(store: &Store, id: &str) -> Result<String, Error> {
     if let Some(event) = by_index(store, id).await? {
         return Ok(event);
@@ -93,8 +95,9 @@ async fn event_of(store: &Store, id: &str) -> Result<String, Error> {
     Ok(found.unwrap_or_else(|| id.to_owned()))
 }
 
-/// Resolves a delivery id, or the occurrence it is derived from, to its event id. Both appear only in row bodies, and the
-/// router and lane chains are too long to scan.
+/// Returns the id of the event that a delivery id, or the occurrence id it is derived from, belongs to, or `None`. It tries
+/// receipts and dead letters first, because such ids appear only in ledger row bodies, and the routing and delivery chains are
+/// too long to scan.
 async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
     let chains = chains::chains_with_head(store).await?;
     let derived = |occurrence: &str, to: &str| DeliveryId::derive(&occurrence.into(), &to.into()).to_string();
@@ -116,8 +119,8 @@ async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
     by_arrival(store, id, chains.iter().filter(|chain| chain.starts_with("router.")).collect()).await
 }
 
-/// Resolves an occurrence without a receipt (duplicate, stale or in flight) by scanning the router chains from its
-/// reconciliation day.
+/// Finds the event id for an occurrence `id` without a receipt (a duplicate, stale or in-flight record), by scanning the
+/// routers' ledger `chains` for about three days from its reconciliation day. Returns `None` if it is not found.
 async fn by_arrival(store: &Store, id: &str, chains: Vec<&String>) -> Result<Option<String>, Error> {
     let day = arrival::bookdate(store, id).await?;
     let Some(since) = day.and_then(|day| clock::beginning_of(&day)) else { return Ok(None) };

@@ -26,7 +26,8 @@ type SignedHead = ([u8; 32], i64, String);
 /// The last head that this process signed for each chain, with its signature.
 static LAST: Mutex<BTreeMap<String, (SignedHead, String)>> = Mutex::new(BTreeMap::new());
 
-/// Signs a chain head, reusing the cached signature if the head is unchanged.
+/// Returns the hex signature of a ledger chain's head (last sequence number and hash). Reuses the last signature that this
+/// process made for the chain, if head and key are unchanged.
 pub(super) fn signature(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> String {
     let head = (key.verifying_key().to_bytes(), seq, hash.to_owned());
     let last = LAST.lock().unwrap_or_else(PoisonError::into_inner).get(chain).cloned();
@@ -38,19 +39,21 @@ pub(super) fn signature(key: &SigningKey, chain: &str, seq: i64, hash: &str) -> 
     signature
 }
 
-/// Returns whether a head was not signed by this key. Ed25519 is deterministic, so signing again and
-/// comparing is enough.
+/// Returns whether the stored head of a ledger chain was not signed by `key`. False for an empty chain. Ed25519 is
+/// deterministic, so signing again and comparing is enough.
 pub(super) fn is_foreign(key: &SigningKey, chain: &str, head: &WriterHead) -> bool {
     head.seq != 0 && signature(key, chain, head.seq, &head.hash) != head.signature
 }
 
-/// Builds the `continued` entry that follows an unverified head.
+/// Builds the `continued` ledger entry, which a writer appends first when it continues a chain whose head its own key did not
+/// sign.
 pub(super) fn entry() -> Entry {
     let (event_id, system, dataset) = (String::new(), String::new(), String::new());
     Entry { kind: Kind::Continued, event_id, system, bookdate: clock::iso_date(clock::today()), dataset, body: json!({}) }
 }
 
-/// Saves the current head as a checkpoint before it is advanced.
+/// Logs a warning that another key signed a ledger chain's head at `seq`, and keeps that head as a checkpoint dated `at`, so
+/// that it can still be verified after the chain advances.
 pub(super) async fn save_checkpoint(tx: &mut Tx, chain: &str, seq: i64, at: i64) -> Result<(), Error> {
     tracing::warn!(
         place = chain,

@@ -30,12 +30,13 @@ pub use crate::{
     walk::Report,
 };
 
-/// Verifies all chains in the database and the archive. Holds at most one archive part in memory.
+/// Verifies the hashes and signatures of all audit ledger chains, in the database and the archive, and returns a report of
+/// every break found. Holds at most one archive file in memory.
 pub async fn verify(store: &Store, key: &VerifyingKey) -> Result<Report, Error> {
     verify_by(store, std::slice::from_ref(key)).await
 }
 
-/// Like [`verify`], but accepts signatures from any of `keys`, as during a key rotation.
+/// Verifies the whole audit ledger like [`verify`], but accepts signatures from any of `keys`, as during a key rotation.
 pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, Error> {
     let mut report = Report::default();
     let mut positions: BTreeMap<String, SignedPositions> = BTreeMap::new();
@@ -75,7 +76,8 @@ pub async fn verify_by(store: &Store, keys: &[VerifyingKey]) -> Result<Report, E
     Ok(report)
 }
 
-/// Returns errors for overlapping archive parts. The chain walk skips the duplicate rows, but searches would return them.
+/// Returns errors for ledger archive files whose ranges of entries overlap. `parts` must be sorted by first entry. Chain
+/// verification skips the duplicate entries, but searches would return them.
 fn overlapping(parts: &[Part]) -> Vec<Fault> {
     let (mut faults, mut reached) = (Vec::new(), BTreeMap::new());
     for part in parts {
@@ -90,7 +92,8 @@ fn overlapping(parts: &[Part]) -> Vec<Fault> {
 }
 
 impl ChainChecker<'_> {
-    /// Verifies an archived part. If it is unreadable, continues from the last hash that the database recorded for it.
+    /// Verifies the ledger entries of the archive file `part` as the next stretch of this chain, and adds errors to `report`.
+    /// If the file is unreadable, continues from the last hash that the database has for it.
     async fn archived(&mut self, store: &Store, part: &Part, report: &mut Report) -> Result<(), Error> {
         match part.lines_after(store, self.seq).await {
             Ok((lines, is_changed)) => {
@@ -113,8 +116,8 @@ impl ChainChecker<'_> {
     }
 }
 
-/// Checks the database against a valid archive part: its index, its metadata, and any copies of its rows that are not deleted
-/// yet.
+/// Checks the database against `lines`, the verified entries of the ledger archive file `part`. Returns errors for mismatches
+/// in the file's index, its metadata, and any copies of its rows that are not deleted yet.
 async fn check_part_metadata(store: &Store, part: &Part, lines: &[LedgerRow]) -> Result<Vec<Fault>, Error> {
     let (mut faults, mut index) = (Vec::new(), PartIndex::default());
     lines.iter().for_each(|line| index.add(line));
@@ -181,7 +184,8 @@ async fn verify_chain(store: &Store, chain: &str, marks: &SignedPositions, repor
     check_unsigned_rows(store, chain, end, report).await
 }
 
-/// Builds the error for a pack or part that searches by event or day would miss.
+/// Builds the error for intact ledger entries, ending at `seq`, that searches by event or day would miss because rows of the
+/// index `table` were changed or removed.
 fn unindexed_error(chain: &str, seq: i64, table: &str) -> Fault {
     let fault = Fault::new(BROKEN, "the rows that end here are intact, but searches by event or day miss some of them");
     fault
@@ -190,8 +194,8 @@ fn unindexed_error(chain: &str, seq: i64, table: &str) -> Fault {
         .hint(format!("rows of {table} were changed or removed: restore them from a backup"))
 }
 
-/// Reports rows beyond the signed head. Rows up to `end` exist, possibly only in the archive. Rows and head are committed
-/// together, so one query sees both or neither.
+/// Adds an error to `report` if a ledger chain has entries beyond its signed head. Entries up to the sequence number `end` are
+/// known to exist, possibly only in the archive. Rows and head are committed together, so one query sees both or neither.
 async fn check_unsigned_rows(store: &Store, chain: &str, end: i64, report: &mut Report) -> Result<(), Error> {
     // A value of the wrong type is reported separately.
     let Some(ChainEnd { last_row, head }) = chains::chain_end(store, chain).await? else { return Ok(()) };

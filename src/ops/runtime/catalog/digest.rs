@@ -9,8 +9,8 @@ use db::process::{digest, digest_of, hash_of_plans};
 use model::china::keyed_hash::KeyedHash;
 use settings::{BusKind, Config, keys::Keys};
 
-/// Returns a digest for each part of the configuration. Settings that may differ between processes are excluded: servers,
-/// secrets, folders and logging.
+/// Returns a keyed digest for each part of the configuration, such as `settings` or `adapters`, by part name. Settings that may
+/// differ between processes are excluded: servers, secrets, folder paths and logging.
 pub fn config_digests(config: &Config, keys: &Keys) -> BTreeMap<String, String> {
     let hash = hash_of_plans(keys);
     let (bus, paths) = (&config.bus, &config.paths);
@@ -39,8 +39,8 @@ pub fn config_digests(config: &Config, keys: &Keys) -> BTreeMap<String, String> 
     digests
 }
 
-/// Appends a line for each file that a hub reads. Skips samples and examples, which are for developers, and dot files, which
-/// belong to volume mounts.
+/// Appends a line `<prefix>/<path> <keyed hash>` to `text` for each file under `folder`, recursively and sorted. Skips
+/// Markdown, samples and examples, which are for developers, and dot files, which belong to volume mounts.
 fn append_file_hashes(folder: &Path, prefix: &str, hash: &KeyedHash, text: &mut String) {
     let Ok(entries) = fs::read_dir(folder) else { return };
     let mut names: Vec<String> = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok()).collect();

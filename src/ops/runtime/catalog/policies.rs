@@ -24,7 +24,8 @@ pub struct Policies {
 }
 
 impl Policies {
-    /// Loads the policies from the configured folders.
+    /// Loads the medical assistance policy, the supervision rules and the person matching model from the configured folders. An
+    /// error in either of the first two is kept in its field and does not fail the call.
     ///
     /// # Errors
     /// The matching model is invalid. A hub cannot run without one.
@@ -36,7 +37,8 @@ impl Policies {
         })
     }
 
-    /// Creates a person index with this model. No persons are loaded into it yet.
+    /// Creates the person index, which matches records to persons, with the loaded matching model. No persons are loaded into
+    /// it yet.
     ///
     /// # Errors
     /// The model does not fit the linking rules.

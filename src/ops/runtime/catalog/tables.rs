@@ -20,8 +20,8 @@ pub(crate) fn schemas(registry: &SchemaRegistry) -> Vec<LakeSchema> {
     registry.newest().flat_map(|schema| registry.versions(&schema.dataset)).map(lake_schema).collect()
 }
 
-/// Returns the schema errors that would keep the lake from opening, if a lake is configured. Every dataset counts, because
-/// the lake has a table for each regardless of agreements.
+/// Returns the schema errors that would keep the data lake from opening, or none if no partner uses the lake transport. Every
+/// dataset is checked, because the lake has a table for each regardless of agreements.
 pub fn lake_faults(partners: &[Partner], registry: &SchemaRegistry) -> Vec<Fault> {
     if partners.iter().any(|partner| matches!(partner.transport, Transport::Lake)) { faults(registry) } else { Vec::new() }
 }
@@ -44,8 +44,8 @@ fn faults(registry: &SchemaRegistry) -> Vec<Fault> {
     faults
 }
 
-/// Returns the reasons why an adapter must not write the later schema versions that it names: incompatible schemas, or else
-/// incompatible lake columns.
+/// Checks that each dataset schema version that an adapter writes is compatible with the earlier versions. Returns the schema
+/// incompatibilities or, if there are none, the incompatible changes to data lake columns.
 pub fn version_faults(spec: &AdapterSpec, registry: &SchemaRegistry) -> Vec<Fault> {
     let mut faults = spec.version_faults(registry);
     if !faults.is_empty() {

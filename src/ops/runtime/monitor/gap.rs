@@ -24,8 +24,9 @@ impl Unrouted {
         Ok(Self { records, waiting, written_off })
     }
 
-    /// Returns the number of unrouted records that were in the queues neither before the count nor at the next sample
-    /// (`waiting`). With a single sample, a growing or shrinking backlog would look like a gap.
+    /// Returns the number of unrouted records that the queues cannot account for. It subtracts the larger of two queue depths:
+    /// the one before this snapshot, and `waiting` from the next sample. With a single sample, a growing or shrinking backlog
+    /// would look like a gap.
     pub(super) fn gap(&self, waiting: u64) -> u64 {
         self.records.saturating_sub(self.waiting.max(waiting))
     }

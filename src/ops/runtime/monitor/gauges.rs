@@ -15,7 +15,8 @@ use sources::repository::loads;
 use telemetry::{record, stage::Stage};
 use versions::facts::alert;
 
-/// Sets the source health metrics from a process that reads no sources, since the process that does may be dead.
+/// Sets the poll interval and last-read metrics of every polled source system. A process that reads no sources calls this,
+/// since the process that does may be dead.
 pub(super) async fn sources(hub: &Hub) {
     for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
         record::source_schedule(&spec.slug, spec.every);
@@ -38,8 +39,8 @@ pub async fn sources_read_before(hub: &Hub) {
     }
 }
 
-/// Sets the metric of records that each source's latest audit found missing, whether it ran nightly or by command in another
-/// process.
+/// Sets, for each polled source system, the metric of records that its latest audit found in the source but not in the hub. The
+/// audit may have run nightly or by command in another process.
 pub(super) async fn count_missing(hub: &Hub) {
     let Ok(found) = audit::latest_results(&hub.store).await else { return };
     for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
@@ -48,8 +49,8 @@ pub(super) async fn count_missing(hub: &Hub) {
     }
 }
 
-/// Sets the metric of full loads that await a decision. An adapter reports its own only when it polls, which a paused one
-/// never does.
+/// Sets, for each polled source system, the metric of full loads that are held for an operator's decision. An adapter sets this
+/// metric only when it polls, which a paused adapter never does.
 pub(super) async fn count_held(hub: &Hub) {
     let Ok(rows) = loads::held_by_system(&hub.store).await else { return };
     for spec in hub.adapters.iter().filter(|spec| spec.kind != SourceKind::HttpPush) {
@@ -58,7 +59,8 @@ pub(super) async fn count_held(hub: &Hub) {
     }
 }
 
-/// Sets the metric of days until each partner's agreements expire, and warns once a day about those within thirty days.
+/// Sets the metric of days until each partner's next agreement expiry (-1 if all have expired), and warns once a day about
+/// expiries within thirty days. `warned` holds the date of the previous call.
 pub(super) fn agreements(hub: &Hub, warned: &mut Option<Date>) {
     let today = clock::today();
     let is_new_day = warned.replace(today) != Some(today);
@@ -73,7 +75,8 @@ pub(super) fn agreements(hub: &Hub, warned: &mut Option<Date>) {
     }
 }
 
-/// Sets the metric of the oldest unfetched entry per mailbox. Such entries count as delivered and are in no queue.
+/// Sets, for each partner's mailbox (its pull API), the metric of the age in seconds of the oldest unfetched entry. Such
+/// entries count as delivered and are in no queue.
 pub(super) async fn mailboxes(hub: &Hub) {
     let Ok(rows) = mailbox::oldest_waiting_by_partner(&hub.store).await else { return };
     for (partner, at) in rows.into_iter().filter(|(partner, _)| hub.agreements.partner(partner).is_some()) {

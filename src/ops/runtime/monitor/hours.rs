@@ -17,8 +17,8 @@ pub struct HourlyTraffic {
     pub delivered: i64,
 }
 
-/// Stores a snapshot of the counters for the current hour. Several processes may call this, since they all read the same
-/// values.
+/// Stores the running totals of received and delivered records as the current hour's snapshot. Several processes may call this,
+/// since they all read the same values.
 ///
 /// # Errors
 /// The database failed.

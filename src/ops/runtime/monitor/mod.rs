@@ -94,7 +94,7 @@ impl Watch {
         }
     }
 
-    /// Announces to other processes that this one can send to these partners.
+    /// Adds to this process's heartbeat that it can deliver to `partners` (slugs), so that other processes know.
     #[must_use]
     pub fn sending_to(mut self, partners: &[String]) -> Self {
         self.me.plans.extend(partners.iter().map(|partner| (process::sends_to(partner), String::new())));
@@ -213,7 +213,9 @@ impl Watch {
         }
     }
 
-    /// Writes the heartbeat and the observed queue depths. Returns each queue's totals across all processes.
+    /// Writes this process's heartbeat and the observed queue depths to the database, and returns each queue's totals across
+    /// all processes. `settled` counts the messages consumed per queue since the last sample. `rejecting` names the queues that
+    /// reject publishes, or is empty.
     async fn write_sample(
         &mut self,
         depths: &BTreeMap<String, Depth>,
@@ -241,7 +243,9 @@ impl Watch {
         Ok(totals)
     }
 
-    /// Builds one row per queue: name, message count, messages settled by this process, and the time of the oldest message.
+    /// Builds one sample per queue: its message count, the messages settled by this process, and the time of the oldest
+    /// message. The count includes messages that other `processes` have not acknowledged, and may ignore a brief, unexplained
+    /// drop from `previous_depths`.
     fn rows<'a>(
         &mut self,
         depths: &'a BTreeMap<String, Depth>,

@@ -54,8 +54,8 @@ impl DatabaseMarker {
         self.made == previous.made && self.restored <= previous.restored && self.rows < previous.rows
     }
 
-    /// Returns whether this is a different database with fewer rows. A migration to PostgreSQL does not count, because it
-    /// copies all rows.
+    /// Returns whether this marker belongs to a different database than `previous`, with fewer ledger rows and no newly
+    /// declared restore. A migration to PostgreSQL does not count, because it copies all rows.
     fn replaces(&self, previous: &Self) -> bool {
         self.made != previous.made && self.restored <= previous.restored && self.rows < previous.rows
     }
@@ -66,9 +66,11 @@ impl DatabaseMarker {
     }
 }
 
-/// Checks for a rollback before any role starts. If there was one, logs it and does what `civilhub restored` does. This is
-/// safe in several processes at once and next to running ones, because each moves the mailbox cursors only forward and under
-/// their locks.
+/// Checks, before any role starts, whether the database was restored from a backup without `civilhub restored`. If so, logs it
+/// and does what that command does. Also warns if the clock went backwards.
+///
+/// This is safe in several processes at once and next to running ones, because each moves the mailbox cursors only forward and
+/// under their locks.
 ///
 /// # Errors
 /// The database failed.
@@ -88,15 +90,15 @@ pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns by how many whole hours the clock is behind the last queue sample, if at least one. On a single server, no other
-/// clock would reveal this.
+/// Returns by how many whole hours the clock is behind the last queue sample in the database, or `None` if by less than one. On
+/// a single server, no other clock would reveal this.
 async fn hours_behind(store: &Store) -> Result<Option<i64>, Error> {
     let hours = (db::repository::last_queue_sample_at(store).await? - clock::millis()) / (clock::DAY_MS / 24);
     Ok((hours > 0).then_some(hours))
 }
 
-/// Checks for a rollback and updates the marker file forever. It runs periodically because a process may be killed after
-/// months without a clean shutdown.
+/// Checks every ten seconds, forever, whether the database was rolled back to a backup, and logs an error if so. Otherwise it
+/// updates the marker file in `data`, because a process may be killed after months without a clean shutdown.
 pub fn watch_for_rollback(store: Store, data: PathBuf) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut is_logged = false;
@@ -116,7 +118,8 @@ pub fn watch_for_rollback(store: Store, data: PathBuf) -> BoxFuture<'static, ()>
     })
 }
 
-/// Compares the database with the marker file and returns whether it was rolled back. If it was not, updates the marker.
+/// Returns whether the database was rolled back to a backup: it has fewer ledger rows than the marker file in `data` recorded,
+/// and no restore was declared since. If it was not, updates the marker file.
 ///
 /// # Errors
 /// The database failed. Disk errors are ignored.
@@ -136,7 +139,8 @@ pub async fn was_rolled_back(store: &Store, data: &Path) -> Result<bool, Error> 
     Ok(is_rolled_back)
 }
 
-/// Replaces the marker file atomically, with mode 0600 because a pod's data folder is open to all users.
+/// Atomically replaces the rollback marker file in the folder `data` with `text`. The file has mode 0600 because a pod's data
+/// folder is open to all users.
 fn replace(data: &Path, text: &[u8]) -> io::Result<()> {
     let part = data.join(format!(".{FILE}.part"));
     let _ = fs::remove_file(&part);

@@ -82,7 +82,8 @@ pub struct CounterSample {
     paused: BTreeMap<(PauseTarget, String), Pause>,
 }
 
-/// Takes a sample of the counters. The dead letter counts of `previous` are reused while they are fresh.
+/// Reads the current throughput counters, queue depths, role liveness and pauses from the database. The dead letter counts of
+/// `previous` are reused while they are fresh.
 ///
 /// # Errors
 /// The database failed.

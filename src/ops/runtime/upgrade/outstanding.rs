@@ -23,7 +23,8 @@ const PAGE: i64 = 1_000;
 /// The IDs of deliveries, by receiver.
 type DeliveryIds = BTreeMap<String, BTreeSet<String>>;
 
-/// Raises each receiver's count of outstanding deliveries to the number that it has in flight.
+/// Upgrade step: finds the deliveries in flight from the audit ledger, and raises each partner's stored count of outstanding
+/// deliveries to that number. Database format 1 kept no such count.
 pub(super) async fn count_deliveries(store: &Store) -> Result<(), Error> {
     if !outstanding::some_are_uncounted(store).await? {
         return Ok(());
@@ -52,7 +53,8 @@ pub(super) async fn count_deliveries(store: &Store) -> Result<(), Error> {
     tx.commit().await
 }
 
-/// Reads a chain backwards from `last_seq` to the time `since`, and adds its deliveries in flight to `found`.
+/// Reads one chain of the audit ledger backwards, from entry `last_seq` until it passes the time `since` (Unix milliseconds).
+/// Adds the IDs of deliveries that are still in flight to `found`, by receiver.
 async fn scan_chain(store: &Store, chain: &str, last_seq: i64, since: i64, found: &mut DeliveryIds) -> Result<(), Error> {
     let mut below = last_seq + 1;
     loop {
@@ -72,7 +74,7 @@ async fn scan_chain(store: &Store, chain: &str, last_seq: i64, since: i64, found
     }
 }
 
-/// Returns the deliveries that a routing entry records.
+/// Returns one delivery for each receiver to which this audit ledger entry says a record was routed.
 fn deliveries(entry: &LedgerRow) -> Vec<RoutedDelivery> {
     let body = entry.body_json();
     let occurrence = body["occurrence"].as_str().unwrap_or_default();

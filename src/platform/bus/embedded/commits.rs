@@ -57,8 +57,8 @@ fn skip_item(bytes: &[u8]) -> Option<&[u8]> {
     rest.get(usize::from(u16::from_le_bytes(*key_length))..)?.get(usize::try_from(u32::from_le_bytes(*value_length)).ok()?..)
 }
 
-/// Returns whether fjall would drop valid commits in this folder, or apply them in the wrong order. Unreadable journals are left
-/// for fjall to report.
+/// Returns whether fjall (the storage engine) would drop valid journal commits in the bus folder `dir`, or apply them in the
+/// wrong order. Unreadable journals are left for fjall to report.
 pub(super) fn would_be_misread(dir: &Path) -> bool {
     let mut next = 0;
     Journal::all(dir).unwrap_or_default().iter().filter_map(|journal| journal.read().ok()).any(|bytes| {

@@ -35,7 +35,8 @@ impl EmbeddedConsumer {
         Self { core, queue, id, prefetch: usize::from(prefetch.max(1)) }
     }
 
-    /// Fetches and leases up to `max` messages that are available without waiting.
+    /// Reads up to `max` messages that are available now, and marks them as delivered to this consumer and unacknowledged.
+    /// Returns none if the queue is empty, the prefetch limit is reached, or another consumer is the active one.
     async fn take(&self, max: usize) -> Result<Vec<Received>, Error> {
         let _reading = self.queue.reading.lock().await;
         let ReadPlan { wanted, delivery_mark } = self.queue.plan(self.id, max, self.prefetch);
@@ -63,8 +64,8 @@ impl EmbeddedConsumer {
         Ok(received.collect())
     }
 
-    /// Reads the wanted messages from disk, at least the first. Nobody else can acknowledge a message that is about to be
-    /// delivered, so finding none means corruption.
+    /// Reads the messages with the `wanted` queue sequence numbers from disk: at least the first, and more up to about 4 MiB.
+    /// Nobody else can acknowledge a message that is about to be delivered, so finding none means corruption.
     async fn read(&self, wanted: Vec<u64>) -> Result<Vec<ReadMessage>, Error> {
         let queue = self.queue.id;
         let found = self.core.read(move |storage| storage.read(queue, &wanted, FETCH_BYTES)).await?;

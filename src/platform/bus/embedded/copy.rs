@@ -10,7 +10,8 @@ use std::{
 
 const PREFIX: &str = ".tap-";
 
-/// Returns the path for this process's copy in a data folder.
+/// Returns the path, inside the data folder `data`, of this process's temporary copy of the embedded bus, which `civilhub tap`
+/// reads.
 pub fn copy_path(data: &Path) -> PathBuf {
     data.join(format!("{PREFIX}{}", std::process::id()))
 }
@@ -31,7 +32,8 @@ pub fn make(from: &Path, to: &Path) -> io::Result<(PathBuf, File)> {
     Ok((bus, lock))
 }
 
-/// Removes the copies left in a data folder by processes that have died, as far as permissions allow.
+/// Removes the temporary copies of the embedded bus that dead `civilhub tap` processes left in the data folder, as far as
+/// permissions allow.
 pub fn sweep(data: &Path) {
     for entry in fs::read_dir(data).into_iter().flatten().flatten() {
         if entry.file_name().to_string_lossy().starts_with(PREFIX)

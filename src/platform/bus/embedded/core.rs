@@ -45,7 +45,8 @@ impl Core {
         self.consumers.fetch_add(1, Ordering::Relaxed)
     }
 
-    /// Sends a request to the writer thread and waits for its commit.
+    /// Sends the request that `request` builds to the writer thread and waits until it is committed. Fails if the bus has
+    /// failed, the write fails, or 30 seconds pass.
     pub(super) async fn send_to_writer(&self, request: impl FnOnce(Reply) -> Request) -> Result<(), Error> {
         self.registry.check()?;
         let (reply, result) = oneshot::channel();
@@ -59,14 +60,16 @@ impl Core {
         }
     }
 
-    /// Reserves memory for a batch of this many bytes, waiting if necessary. Returns `None` on timeout.
+    /// Reserves `bytes` of the memory budget for batches that wait for the writer thread, until the permit is dropped. Returns
+    /// `None` if there is no room within 30 seconds.
     pub(super) async fn admit(&self, bytes: usize) -> Option<tokio::sync::OwnedSemaphorePermit> {
         // A batch larger than the limit takes all permits and so is written alone.
         let kib = u32::try_from(bytes / 1_024 + 1).unwrap_or(WAITING_KIB).min(WAITING_KIB);
         timeout(DISK_TIMEOUT, Arc::clone(&self.budget).acquire_many_owned(kib)).await.ok()?.ok()
     }
 
-    /// Runs a disk read on the blocking thread pool, with a timeout.
+    /// Runs `work`, a read of the bus storage, on the blocking thread pool. Fails if the bus is closed or the read takes more
+    /// than 30 seconds.
     pub(super) async fn read<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Storage) -> Result<T, Error> + Send + 'static,
@@ -80,7 +83,8 @@ impl Core {
         }
     }
 
-    /// Releases this side's handle on the folder and asks the writer to close. The returned channel reports when it has.
+    /// Drops the storage handle that readers use and asks the writer thread to close the bus folder. The returned channel
+    /// reports when the writer has closed it.
     pub(super) fn begin_close(&self) -> oneshot::Receiver<Result<(), String>> {
         drop(self.storage.lock().unwrap_or_else(PoisonError::into_inner).take());
         let (reply, result) = oneshot::channel();

@@ -20,7 +20,8 @@ pub(super) struct JournalGuard {
 }
 
 impl JournalGuard {
-    /// Records the lock file and the newest journal of a folder that has just been opened.
+    /// Creates a guard from the file metadata of the lock file and the newest journal in the bus folder `dir`, which has just
+    /// been opened.
     pub(super) fn of(dir: &Path) -> io::Result<Self> {
         let lock = fs::metadata(dir.join("lock"))?;
         let journals = entries(dir)?.into_iter().filter(|path| journal::is_journal(path));
@@ -28,7 +29,8 @@ impl JournalGuard {
         Ok(Self { dir: dir.to_owned(), lock, journal: fs::metadata(&path)?, path })
     }
 
-    /// Returns whether the journal is still at its path. Costs one `stat`, plus one directory listing per journal rotation.
+    /// Returns whether the journal being written is still in the bus folder. False means that it was deleted, moved, replaced
+    /// or truncated, other than by normal rotation. Costs one `stat`, plus one directory listing per journal rotation.
     pub(super) fn is_in_place(&mut self) -> io::Result<bool> {
         let Some(current) = if_exists(fs::metadata(&self.path))? else { return self.follow_rotation() };
         // An open journal only grows, so a shorter one was truncated or overwritten.
@@ -37,7 +39,8 @@ impl JournalGuard {
         Ok(is_unchanged)
     }
 
-    /// Handles a missing journal. Returns true and tracks the new one if fjall itself rotated the journal in the same folder.
+    /// Called when the tracked journal file is gone. Returns true and tracks the newest journal if fjall (the storage engine)
+    /// rotated it within the same folder, and false otherwise.
     fn follow_rotation(&mut self) -> io::Result<bool> {
         let Some(next) = if_exists(Self::of(&self.dir))? else { return Ok(false) };
         let is_rotated = is_same_file(&next.lock, &self.lock) && journal::number(&next.path) > journal::number(&self.path);

@@ -11,7 +11,8 @@ use super::{
     swap_in_place::{DAMAGED_PREFIX, damaged_name},
 };
 
-/// Returns a description of visible damage to the folder. Corruption inside a file shows only when the bus reads it.
+/// Describes a missing file or empty journal in the embedded bus folder `dir`, or returns `None` if there is no such damage.
+/// Corruption inside a file shows only when the bus reads it.
 pub fn damage(dir: &Path) -> Option<&'static str> {
     if lacks_its_journal(dir).unwrap_or(false) {
         return Some("its journal is missing or empty");
@@ -31,8 +32,8 @@ pub fn traces(dir: &Path) -> Vec<PathBuf> {
     traces
 }
 
-/// Creates a marker file for corruption that leaves no damaged folder behind. Logs are short-lived, and `tap` has none. The
-/// file is empty, so that it works on a full disk.
+/// Creates a timestamped marker file in the bus folder `dir`, as evidence of corruption that leaves no damaged folder behind.
+/// Logs are short-lived, and `civilhub tap` has none. The file is empty, so that it works on a full disk.
 pub(super) fn write_damage_marker(dir: &Path) {
     // Ignore a failure, because the bus works without the marker.
     let _ = File::create(dir.join(damaged_name()).with_extension("note"));

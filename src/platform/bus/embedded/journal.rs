@@ -65,13 +65,14 @@ impl Journal {
         read_before(&mut File::open(&self.path)?, self.written, self.written)
     }
 
-    /// Returns the number of written bytes that have since been truncated. A deleted journal counts as 0, because it was
-    /// flushed to the tables.
+    /// Returns how many written bytes the journal file has lost since this value was created. A deleted journal counts as 0,
+    /// because it was flushed to the storage engine's tables.
     pub(super) fn truncated_bytes(&self) -> u64 {
         fs::metadata(&self.path).map_or(0, |now| self.written.saturating_sub(now.len()))
     }
 
-    /// Logs what opening the folder truncated. Lost commits are an error, and an interrupted write is a warning.
+    /// Logs how many bytes the storage engine cut from this journal when it opened the bus folder `dir`. Lost commits are an
+    /// error and leave a damage marker file. An interrupted write is a warning.
     pub(super) fn log_truncation(&self, dir: &Path) {
         let (bytes, path) = (self.truncated_bytes(), self.path.display());
         if bytes > 0 && self.is_committed {
@@ -88,7 +89,7 @@ pub(super) fn is_journal(path: &Path) -> bool {
     path.extension().is_some_and(|end| end == "jnl")
 }
 
-/// Returns the number in a journal's file name. Later journals have higher numbers.
+/// Returns the number in a journal's file name, or `None` if the name is not a number. Later journals have higher numbers.
 pub(super) fn number(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.parse().ok()
 }

@@ -17,7 +17,8 @@ pub(super) const PARTITIONS_KEY: &[u8] = b"p";
 /// Key prefix of the queue records.
 pub(super) const QUEUE_PREFIX: &[u8] = b"q";
 
-/// Returns the storage key of the run that ends with `sequence`.
+/// Returns the storage key of a run (messages stored together as one entry), from its queue ID and the sequence number of its
+/// last message.
 pub(super) fn run_key(queue: u32, sequence: u64) -> [u8; 13] {
     let mut key = [b'm'; 13];
     key[1..5].copy_from_slice(&queue.to_be_bytes());
@@ -25,12 +26,12 @@ pub(super) fn run_key(queue: u32, sequence: u64) -> [u8; 13] {
     key
 }
 
-/// The sequence in a key made by [`run_key`].
+/// Extracts the message sequence number from a storage key made by [`run_key`]. Returns `None` if the key is too short.
 pub(super) fn sequence_of(key: &[u8]) -> Option<u64> {
     key.get(5..13)?.try_into().ok().map(u64::from_be_bytes)
 }
 
-/// Returns the storage key of a queue's record.
+/// Returns the storage key of the metadata record of the queue `name`.
 pub(super) fn queue_key(name: &str) -> Vec<u8> {
     [QUEUE_PREFIX, name.as_bytes()].concat()
 }
@@ -48,8 +49,8 @@ pub(super) struct QueueRecord {
 }
 
 impl QueueRecord {
-    /// Serialises the record: the ID, `next`, the first unacknowledged sequence, `delivery_mark` and the count, then the start
-    /// and end of each gap.
+    /// Serialises the queue metadata as big-endian numbers: the queue ID, `next`, the first unacknowledged sequence number,
+    /// `delivery_mark` and the unacknowledged count. The start and end of each later range of acknowledged messages follow.
     pub(super) fn encode(&self) -> Vec<u8> {
         let head = [self.next, self.unacked.first().unwrap_or(self.next), self.delivery_mark, self.unacked.count()];
         let ranges = self.unacked.ranges();
@@ -59,10 +60,10 @@ impl QueueRecord {
         self.id.to_be_bytes().into_iter().chain(numbers.flat_map(u64::to_be_bytes)).collect()
     }
 
-    /// Parses a record and returns it with its stored message count. Format 1 lists no gaps, so its count may be lower than the
-    /// size of `unacked`.
+    /// Parses stored queue metadata and returns it with its stored count of unacknowledged messages. Storage format 1 lists no
+    /// acknowledged ranges, so its count may be lower than the size of `unacked`.
     ///
-    /// Returns `None` if the bytes are not a record, which means that the folder is corrupt or belongs to another program.
+    /// Returns `None` if the bytes are invalid, which means that the folder is corrupt or belongs to another program.
     pub(super) fn decode(bytes: &[u8]) -> Option<(Self, u64)> {
         let (id, rest) = bytes.split_first_chunk::<4>()?;
         let (numbers, []) = rest.as_chunks::<8>() else { return None };

@@ -65,7 +65,7 @@ pub struct Peeked {
 }
 
 impl EmbeddedBus {
-    /// Opens or creates the folder and starts the writer thread.
+    /// Opens or creates the embedded bus in the folder `dir` and starts its writer thread.
     ///
     /// Blocks until recovery is done, so call it at startup and not from a busy task. Fails with [`Error::Storage`] if the
     /// folder is unusable or another process has it open.
@@ -190,7 +190,8 @@ impl Bus for EmbeddedBus {
 }
 
 impl EmbeddedBus {
-    /// Writes the messages in one commit and returns the confirmation that applies to all of them.
+    /// Writes the messages in one commit and returns the confirmation for all of them: `Stored`, or `TimedOut` if the writer
+    /// thread's backlog left no room in time.
     async fn write(&self, queues: ByQueue) -> Result<Confirm, Error> {
         let mut runs = Vec::new();
         for (queue, messages) in queues.into_values() {

@@ -16,8 +16,8 @@ use crate::Error;
 /// one that lost everything.
 const NEW: &str = "new";
 
-/// Resets an unfinished folder, marks a new one, and handles a missing journal. A folder that cannot be inspected is left
-/// alone, and opening it reports why.
+/// Prepares the bus folder `dir` for opening: resets it if its creation was interrupted, marks it as new if it is empty, and
+/// reports and replaces a missing journal. A folder that cannot be inspected is left alone, and opening it reports why.
 pub(super) fn folder(dir: &Path) -> Result<(), Error> {
     if is_unfinished(dir).unwrap_or(false) {
         let _lock = locked(&dir.join("lock"))?;
@@ -42,7 +42,8 @@ pub(super) fn folder(dir: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Writes the first commit of a new bus and removes the [`NEW`] marker.
+/// Completes the creation of a new bus: writes its first commit and removes the [`NEW`] marker file. Does nothing if the folder
+/// has no such marker.
 pub(super) fn finish(dir: &Path, storage: &Storage) -> Result<(), Error> {
     let mark = dir.join(NEW);
     if !mark.exists() {
@@ -54,8 +55,8 @@ pub(super) fn finish(dir: &Path, storage: &Storage) -> Result<(), Error> {
     fs::remove_file(&mark).map_err(|error| io_error_at(&mark, &error))
 }
 
-/// Returns whether an existing bus has no used journal. A healthy bus always has one, because the first start writes to it,
-/// and so does an idle or stopping hub.
+/// Returns whether `dir` holds an existing bus whose journal files are all missing or empty. A healthy bus always has a written
+/// journal, because the first start writes to it, and so does an idle or stopping hub.
 pub(super) fn lacks_its_journal(dir: &Path) -> io::Result<bool> {
     Ok(has_tables(dir)? && !dir.join(NEW).exists() && !Journal::all(dir)?.iter().any(Journal::is_used))
 }
@@ -70,13 +71,15 @@ fn is_unfinished(dir: &Path) -> io::Result<bool> {
     Ok(!has_tables(dir)? && matches!(Journal::all(dir)?.as_slice(), [only] if only.number() == Some(0) && !only.is_used()))
 }
 
-/// Removes the files of an unfinished folder. The journal goes last, so that the next start detects an interrupted cleanup.
+/// Removes the files of a bus folder whose creation was interrupted. The journal goes last, so that the next start detects an
+/// interrupted cleanup.
 fn reset_unfinished(dir: &Path) -> io::Result<()> {
     entries(&dir.join("keyspaces"))?.into_iter().try_for_each(fs::remove_dir_all)?;
     [dir.join("version"), dir.join("0.jnl")].into_iter().filter(|file| file.exists()).try_for_each(fs::remove_file)
 }
 
-/// Returns whether any keyspace has a table. fjall's list of keyspaces has one before the first message is written.
+/// Returns whether any keyspace of fjall (the storage engine) in `dir` has a table file. fjall's internal list of keyspaces has
+/// one before the first message is written.
 fn has_tables(dir: &Path) -> io::Result<bool> {
     for keyspace in entries(&dir.join("keyspaces"))? {
         if !entries(&keyspace.join("tables"))?.is_empty() {

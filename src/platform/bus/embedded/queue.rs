@@ -69,7 +69,8 @@ impl Queue {
         self.changed.notify_waiters();
     }
 
-    /// Chooses up to `max` messages for `consumer` to read. Its unacknowledged messages count against `prefetch`.
+    /// Chooses the sequence numbers of up to `max` messages for `consumer` to read, requeued messages first. Its unacknowledged
+    /// messages count against `prefetch`. The plan is empty for a standby consumer.
     pub(super) fn plan(&self, consumer: u64, max: usize, prefetch: usize) -> ReadPlan {
         let state = self.state();
         if self.single_active && state.consumers.front() != Some(&consumer) {
@@ -124,7 +125,8 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Leases a message to a consumer. Returns whether it may have been delivered before.
+    /// Marks the message `sequence` as delivered to the consumer `holder` and unacknowledged. `run` is the range of messages
+    /// stored in the same disk entry. Returns whether the message may have been delivered before.
     pub(super) fn lease(&mut self, sequence: u64, run: Range<u64>, holder: u64) -> bool {
         let was_requeued = self.requeued.remove(&sequence);
         self.leases.insert(sequence, Lease { holder, run });
@@ -132,13 +134,14 @@ impl State {
         was_requeued || sequence < self.suspect_below
     }
 
-    /// Ends a consumer's lease and returns the message's run. Returns `None` if the consumer does not hold the lease.
+    /// Releases the message `sequence` from the consumer that it was delivered to. Returns the range of messages stored in the
+    /// same disk entry, or `None` if `consumer` does not hold the message.
     pub(super) fn end_lease(&mut self, sequence: u64, consumer: u64) -> Option<Range<u64>> {
         self.leases.get(&sequence).filter(|lease| lease.holder == consumer)?;
         self.leases.remove(&sequence).map(|lease| lease.run)
     }
 
-    /// Requeues a leased message at its original position.
+    /// Puts the unacknowledged message `sequence` back at its original queue position. Does nothing unless `consumer` holds it.
     pub(super) fn requeue(&mut self, sequence: u64, consumer: u64) {
         if self.end_lease(sequence, consumer).is_some() {
             self.requeued.insert(sequence);

@@ -32,7 +32,8 @@ struct View {
 }
 
 impl RecoveryReader {
-    /// Opens every view that can be opened. Views that need modified files are assembled in `scratch`, which the caller removes.
+    /// Opens the damaged bus folder `dir` for reading in up to two views: with its table files, and from its journals alone.
+    /// Views that need modified files are assembled in `scratch`, which the caller removes.
     pub(super) fn open(dir: &Path, scratch: &Path) -> Result<Self, Error> {
         let mut tables = open_unless_damaged(dir)?.map(|storage| View { storage, is_complete: true });
         if tables.is_none() {
@@ -55,7 +56,8 @@ impl RecoveryReader {
         Ok(Self { views: tables.into_iter().chain(journals_only).collect() })
     }
 
-    /// Returns the queues, and whether they are known to be complete and up to date.
+    /// Returns the metadata of every queue that can still be read from the damaged folder, and whether that list is known to be
+    /// complete and up to date.
     pub(super) fn queues(&self) -> Result<(Queues, bool), Error> {
         let mut queues = Queues::new();
         for View { storage, is_complete } in &self.views {
@@ -76,7 +78,8 @@ impl RecoveryReader {
         Ok((queues, false))
     }
 
-    /// Returns the value of a key from the first view that has it.
+    /// Returns the value of a storage key from the first view of the damaged folder that can read it, or `None` if it is
+    /// missing or corrupt in all.
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Slice>, Error> {
         for view in &self.views {
             if let Some(value) = readable(view.storage.messages.get(key))?.flatten() {
@@ -86,7 +89,8 @@ impl RecoveryReader {
         Ok(None)
     }
 
-    /// Returns the sequence range and the bytes of the run stored under `key`, which ends with sequence `last`.
+    /// Returns the sequence numbers and encoded bytes of the run (messages stored as one entry) under `key`, whose last message
+    /// is `last`. Returns `None` if the run is missing or corrupt.
     pub(super) fn run(&self, key: &[u8], last: u64) -> Result<Option<(Range<u64>, Slice)>, Error> {
         Ok(self.get(key)?.and_then(|bytes| Some((run_of(last, &bytes)?.0, bytes))))
     }
@@ -101,8 +105,8 @@ fn readable<T>(read: fjall::Result<T>) -> Result<Option<T>, Error> {
     }
 }
 
-/// Returns whether fjall has ever recreated the keyspace under another number. The journals alone would then be read as the first
-/// keyspace, which has different messages under the same keys.
+/// Returns whether fjall (the storage engine) has ever recreated the message keyspace in `dir` under another number. The
+/// journals alone would then be read as the first keyspace, which has different messages under the same keys.
 fn has_another_keyspace(dir: &Path) -> bool {
     let keyspaces = fs::read_dir(dir.join("keyspaces")).into_iter().flatten().flatten();
     keyspaces.filter_map(|keyspace| keyspace.file_name().to_str()?.parse::<u64>().ok()).any(|number| number > 1)
@@ -116,15 +120,16 @@ fn open_unless_damaged(dir: &Path) -> Result<Option<Storage>, Error> {
     }
 }
 
-/// Builds and opens a new folder from the journals of `old` and, optionally, its subfolder `part`.
+/// Builds and opens a bus folder `new` from the valid journal commits of `old` and, optionally, the table files in its
+/// subfolder `part`. Returns `None` if `old` has no journal or the result is still damaged.
 fn rebuild(old: &Path, part: Option<&str>, new: &Path) -> Result<Option<View>, Error> {
     drop(Storage::open(new)?);
     let Some(is_complete) = populate(old, part, new).map_err(|error| io_error_at(new, &error))? else { return Ok(None) };
     Ok(open_unless_damaged(new)?.map(|storage| View { storage, is_complete }))
 }
 
-/// Copies `part` and the valid commits from `old` to `new`. Returns whether all commits were valid, or `None` if there is no
-/// journal.
+/// Fills the empty bus folder `new` with the valid journal commits of `old` and, optionally, its subfolder `part`. Returns
+/// whether no commit was lost, or `None` if there is no journal.
 fn populate(old: &Path, part: Option<&str>, new: &Path) -> io::Result<Option<bool>> {
     if let Some(part) = part {
         fs::remove_dir_all(new.join(part))?;

@@ -58,7 +58,8 @@ pub(super) struct Run {
     pub(super) bytes: Vec<u8>,
 }
 
-/// Encodes messages as runs, preserving their order. Each message must [fit](StoredMessage::fits).
+/// Encodes messages, in order, as runs: disk entries that hold up to 128 KiB of messages compressed together, or a single
+/// message. Each message must [fit](StoredMessage::fits).
 pub(super) fn pack(mut messages: &[StoredMessage]) -> std::io::Result<Vec<Run>> {
     let (mut runs, mut compressor) = (Vec::new(), Compressor::new(LEVEL)?);
     while !messages.is_empty() {
@@ -84,7 +85,8 @@ pub(super) fn pack(mut messages: &[StoredMessage]) -> std::io::Result<Vec<Run>> 
     Ok(runs)
 }
 
-/// Decodes a run into messages whose bodies share one buffer. Returns `None` if the bytes are not a run.
+/// Decodes a run (one disk entry of messages) into messages whose bodies share one buffer. Returns `None` if the bytes are not
+/// a run.
 pub(super) fn unpack(bytes: &[u8]) -> Option<Vec<StoredMessage>> {
     let Some(frame) = bytes.strip_prefix(&PACKED) else { return Some(vec![StoredMessage::read(Bytes::copy_from_slice(bytes))?]) };
     let size = usize::try_from(zstd::zstd_safe::get_frame_content_size(frame).ok()??).ok()?;

@@ -40,7 +40,8 @@ pub(super) fn open(dir: &Path) -> Result<Arc<EmbeddedBus>, Error> {
     }
 }
 
-/// Returns whether [`open`] would find neither a bus nor an unfinished repair.
+/// Returns whether the folder `dir` holds no embedded bus and no repair of it is unfinished, so that [`open`] would create a
+/// new, empty bus.
 pub(super) fn has_no_bus(dir: &Path) -> bool {
     prepare::is_empty(dir).unwrap_or(false) && !sibling_path(dir, "mending").exists() && !swap_in_place::is_in_progress(dir)
 }
@@ -112,8 +113,8 @@ fn remove_if_exists(dir: &Path) -> Result<(), Error> {
     if dir.exists() { fs::remove_dir_all(dir).map_err(|error| Error::Storage(error.to_string())) } else { Ok(()) }
 }
 
-/// Copies all intact messages to a new folder. Returns the number recovered, the number known to be lost, and whether that loss
-/// count is exact.
+/// Copies all intact messages of a damaged bus to the new bus folder `new`. Returns (messages recovered, messages known to be
+/// lost, whether the loss count is exact).
 fn copy_intact(old: &RecoveryReader, new: &Path) -> Result<(u64, u64, bool), Error> {
     let new = Storage::open(new)?;
     let (queues, is_exact) = old.queues()?;
@@ -132,7 +133,8 @@ fn copy_intact(old: &RecoveryReader, new: &Path) -> Result<(u64, u64, bool), Err
     Ok((recovered, lost, is_exact))
 }
 
-/// Copies the runs of a queue and returns their unacknowledged messages. Each sequence is looked up separately, because a range
+/// Copies the readable runs (disk entries of messages) of the queue that `record` describes from a damaged bus to `new`.
+/// Returns the sequence numbers of the unacknowledged messages recovered. Each number is looked up separately, because a range
 /// scan stops at a damaged block.
 fn copy_runs(old: &RecoveryReader, new: &Storage, record: &QueueRecord) -> Result<UnackedRanges, Error> {
     let (mut batch, mut unacked) = (new.database.batch(), UnackedRanges::default());

@@ -65,7 +65,7 @@ impl Storage {
         Ok(Self { database: Opaque::new(database), messages: Opaque::new(messages) })
     }
 
-    /// Returns the names and records of all queues.
+    /// Returns the name and stored metadata of every queue in the embedded bus.
     pub(super) fn queues(&self) -> Result<Vec<(String, QueueRecord)>, Error> {
         let mut queues = Vec::new();
         for entry in self.messages.prefix(QUEUE_PREFIX) {
@@ -80,8 +80,8 @@ impl Storage {
         Ok(queues)
     }
 
-    /// Reconstructs the unacknowledged messages of a format 1 queue. That format stores one entry per message and deletes it
-    /// on acknowledgement.
+    /// Finds the sequence numbers of a queue's unacknowledged messages by scanning its entries, for a queue written in storage
+    /// format 1. That format stores one entry per message and deletes it on acknowledgement.
     fn unacked_in_format_1(&self, record: &QueueRecord) -> Result<UnackedRanges, Error> {
         let key = |sequence| layout::run_key(record.id, sequence);
         let mut unacked = UnackedRanges::default();
@@ -101,8 +101,8 @@ impl Storage {
         Ok(u16::from_be_bytes(*bytes))
     }
 
-    /// Reads the messages with the given ascending sequences. Stops after `max_bytes` of bodies, or before a message that is
-    /// missing.
+    /// Reads the messages with the ascending sequence numbers `wanted` from the queue with ID `queue`. Stops after `max_bytes`
+    /// of bodies, or before a message that is missing.
     pub(super) fn read(&self, queue: u32, wanted: &[u64], max_bytes: usize) -> Result<Vec<ReadMessage>, Error> {
         let (mut found, mut bytes) = (Vec::new(), 0);
         let Some(first) = wanted.first() else { return Ok(found) };
@@ -128,8 +128,8 @@ impl Storage {
     }
 }
 
-/// Returns whether a used folder lacks a file that fjall needs. Without it, fjall would treat the folder or a keyspace as new
-/// and delete its tables. A file that cannot be checked does not count as missing.
+/// Returns whether a previously used bus folder lacks a file that fjall (the storage engine) needs. Without it, fjall would
+/// treat the folder or a keyspace as new and delete its tables. A file that cannot be checked does not count as missing.
 pub(super) fn lacks_a_file(dir: &Path) -> bool {
     let entries_of = |part: &str| std::fs::read_dir(dir.join(part)).into_iter().flatten().flatten();
     let always = ["version", "keyspaces/0/current"].map(|file| dir.join(file));
@@ -160,7 +160,8 @@ pub(super) fn locked(path: &Path) -> Result<Option<File>, Error> {
     Ok(file)
 }
 
-/// Decodes the run that ends with sequence `last` into its sequence range and messages.
+/// Decodes a run (one disk entry of messages) whose last message has the sequence number `last`. Returns its range of sequence
+/// numbers and its messages, or `None` if the bytes are invalid.
 pub(super) fn run_of(last: u64, bytes: &[u8]) -> Option<(Range<u64>, Vec<StoredMessage>)> {
     let (messages, end) = (run::unpack(bytes)?, last.checked_add(1)?);
     Some((end.checked_sub(messages.len() as u64)?..end, messages))
@@ -171,7 +172,7 @@ pub(super) fn io_error_at(path: &Path, error: &std::io::Error) -> Error {
     Error::Storage(format!("`{}`: {error}", path.display()))
 }
 
-/// Converts a fjall error to a bus error.
+/// Converts an error of fjall (the storage engine) to a bus error: `Damaged` for corrupt data, and `Storage` otherwise.
 pub(super) fn to_bus_error(error: &fjall::Error) -> Error {
     if is_damage(error) { Error::Damaged(explain(error)) } else { Error::Storage(explain(error)) }
 }

@@ -25,7 +25,8 @@ pub(super) fn replace(dir: &Path, repaired: &Path, damaged_path: &Path) -> Resul
     fs::rename(repaired, dir.join(REPAIRED)).and_then(|()| resume(dir, damaged_path)).map_err(|error| io_error_at(dir, &error))
 }
 
-/// Finishes an interrupted swap, if there is one. The caller holds the lock of `dir`.
+/// Finishes replacing the damaged bus in `dir` with its repaired copy, if an earlier process was interrupted while doing so.
+/// The caller holds the lock of `dir`.
 pub(super) fn finish(dir: &Path) -> Result<(), Error> {
     if !is_in_progress(dir) {
         return Ok(());
@@ -39,7 +40,8 @@ pub(super) fn is_in_progress(dir: &Path) -> bool {
     dir.join(REPAIRED).exists() || dir.join(INCOMING).exists()
 }
 
-/// Logs the possible message loss and the retained personal data, because the interrupted repair logged neither.
+/// Logs that an interrupted repair of the bus in `dir` has finished, that messages may be lost, and that the old files, which
+/// hold personal data, are kept. The interrupted repair logged none of this.
 pub(super) fn log_resumed_repair(dir: &Path) {
     tracing::error!(path = %dir.display(), "the embedded bus was damaged, and an interrupted repair has now finished: messages may be lost, see `civilhub \
          books`. The old files are kept in folders with `damaged-` in their names");
@@ -64,7 +66,8 @@ fn resume(dir: &Path, damaged_path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Moves only fjall's files, because a volume also has `lost+found`.
+/// Moves the files of an embedded bus from the folder `from` to `to`, and syncs `to`. Only the storage engine's own files are
+/// moved, because a volume also has `lost+found`.
 fn move_bus(from: &Path, to: &Path) -> io::Result<()> {
     for path in entries(from)? {
         let name = path.file_name().unwrap_or_default();

@@ -20,7 +20,7 @@ impl UnackedRanges {
         self.0.first().map(|range| range.start)
     }
 
-    /// Appends a range of sequences, which must follow all existing ones.
+    /// Appends a range of message sequence numbers, which must be higher than all numbers in the set.
     pub(super) fn push(&mut self, more: Range<u64>) {
         match self.0.last_mut() {
             _ if more.is_empty() => {}
@@ -37,7 +37,7 @@ impl UnackedRanges {
         }
     }
 
-    /// Iterates over the sequences within `span`, in ascending order.
+    /// Iterates, in ascending order, over the sequence numbers of the unacknowledged messages within `span`.
     pub(super) fn within(&self, span: Range<u64>) -> impl Iterator<Item = u64> {
         let from_start = &self.0[self.0.partition_point(|range| range.end <= span.start)..];
         let inside = from_start.iter().take_while(move |range| range.start < span.end);

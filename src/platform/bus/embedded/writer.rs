@@ -127,8 +127,8 @@ impl Writer {
         closing
     }
 
-    /// Fails the bus and all waiting requests. After a failed write the state on disk is unknown, so everything is rejected
-    /// until the folder is reopened.
+    /// Marks the bus as failed, sends `reason` to all `replies`, and returns `closing`, the reply channel of any close request,
+    /// unanswered. After a failed write the state on disk is unknown, so everything is rejected until the folder is reopened.
     fn fail_all(&self, replies: Vec<Reply>, closing: Option<Reply>, reason: &str) -> Option<Reply> {
         tracing::error!(reason, "the embedded bus stopped because a write failed");
         self.registry.fail(reason);
@@ -192,7 +192,8 @@ impl Writer {
         Ok(())
     }
 
-    /// Copies messages to the dead-letter queue, in the same commit that removes them from their queue.
+    /// Adds the messages of `queue` with these sequence numbers to the dead-letter queue, in the same `batch` (commit) that
+    /// removes them from `queue`.
     fn dead_letter(&mut self, batch: &mut WriteBatch, queue: &Queue, sequences: &[u64]) -> Result<(), String> {
         let Some(dead) = self.registry.queue(DEAD).filter(|_| !sequences.is_empty()) else { return Ok(()) };
         let found = self.storage.read(queue.id, sequences, usize::MAX).map_err(|error| error.to_string())?;
@@ -237,8 +238,8 @@ impl Writer {
         }
     }
 
-    /// On a clean shutdown, resets each delivery mark to what was really delivered, so that no other message is flagged as
-    /// redelivered.
+    /// On a clean shutdown, lowers each queue's delivery mark (the position below which messages may have been delivered) to
+    /// what was really delivered. No other message is then flagged as redelivered after a restart.
     fn reset_delivery_marks(&mut self) {
         for queue in self.registry.all() {
             let state = queue.state();
@@ -256,7 +257,7 @@ impl Writer {
         }
     }
 
-    /// Returns a queue's record for modification, and schedules it to be written with this commit.
+    /// Returns a queue's stored metadata for modification, and schedules it to be written with the next commit.
     fn record(&mut self, queue: &Arc<Queue>) -> &mut QueueRecord {
         self.touched.entry(queue.id).or_insert_with(|| Arc::clone(queue));
         self.records.entry(queue.id).or_insert_with(|| QueueRecord { id: queue.id, ..QueueRecord::default() })

@@ -22,10 +22,11 @@ impl RabbitBus {
         matches!(timeout_at(deadline, blocked.wait_for(|blocked| !blocked)).await, Ok(Ok(_)))
     }
 
-    /// Chooses the connection for a batch. Bulk loads use a separate connection whenever it is up.
+    /// Chooses the broker connection on which to publish a batch. More than 64 messages, none of them priority, use the
+    /// separate bulk connection whenever it is up.
     ///
-    /// The broker reads a connection in order and only as fast as its queues write. A flood report would wait for seconds
-    /// behind the batches of a load.
+    /// The broker reads a connection in order and only as fast as its queues write. An urgent disaster report would wait for
+    /// seconds behind the batches of a bulk load.
     async fn connection_for(&self, batch: &[Message], deadline: Instant) -> Result<Arc<LiveConnection>, Error> {
         if batch.len() > BULK_THRESHOLD && !batch.iter().any(|message| message.route.is_priority()) {
             self.bulk_needed.cancel();

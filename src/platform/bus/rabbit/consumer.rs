@@ -129,8 +129,8 @@ fn received(delivery: Delivery) -> Received {
     Received { tag: Tag(delivery.delivery_tag), id, body: delivery.data.into(), redelivered: delivery.redelivered }
 }
 
-/// Splits acks into the contiguous run from the oldest unacknowledged message and the rest. Returns the run's last tag, which
-/// one multiple-ack frame covers.
+/// Plans the ack frames for the delivery tags in `acks`, given all `unsettled` tags in ascending order. Returns the highest tag
+/// that one multiple-ack frame can cover, if any, and the remaining tags, which are acknowledged singly.
 fn group(unsettled: impl Iterator<Item = u64>, acks: &BTreeSet<u64>) -> (Option<u64>, Vec<u64>) {
     let run = unsettled.take_while(|tag| acks.contains(tag)).last();
     let rest = acks.iter().copied().filter(|tag| run.is_none_or(|run| *tag > run)).collect();

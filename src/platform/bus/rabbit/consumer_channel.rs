@@ -65,7 +65,8 @@ impl AckBurst {
         self.last = Some(Instant::now());
     }
 
-    /// Returns how long to wait before closing the channel.
+    /// Returns how long to wait before closing the channel, so that the queue can process a recent burst of acks. Zero if there
+    /// was no burst.
     fn drain(&self) -> Duration {
         if self.frames <= Self::SAFE_FRAMES { Duration::ZERO } else { self.remaining() }
     }

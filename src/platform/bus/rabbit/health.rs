@@ -60,7 +60,9 @@ pub struct BrokerWarnings {
     pub rejects_large: bool,
 }
 
-/// Checks the broker. It creates one temporary exchange for the check.
+/// Checks that the broker at `url` is reachable, has the consistent-hash plugin, grants the hub's permissions and accepts
+/// messages, using one temporary exchange. Returns warnings about missing `queues` and a low message size limit. `limit` is the
+/// timeout of each request.
 ///
 /// # Errors
 /// The problem that makes the broker unusable.
@@ -75,8 +77,8 @@ pub async fn check_broker(url: &str, prefix: &str, queues: &[Queue], limit: Dura
     result
 }
 
-/// Returns how many more queues the vhost allows, if that is fewer than `wanted`. AMQP does not expose `max-queues`, so it is
-/// probed with exclusive queues that end with the connection.
+/// Returns how many more queues the vhost allows, or `None` if it allows `wanted` more or the probe fails. AMQP does not expose
+/// `max-queues`, so it is probed with exclusive queues that end with the connection. `limit` is the timeout of each request.
 pub async fn queue_capacity(url: &str, prefix: &str, wanted: usize, limit: Duration) -> Option<usize> {
     let settings = ConnectSettings::new(url, "civilhub doctor".to_owned(), limit, limit).ok()?;
     let (live, _blocked) = connect(&settings, 0, true).await.ok()?;
@@ -142,8 +144,9 @@ async fn examine(
     Ok(BrokerWarnings { queues: missing, rejects_large })
 }
 
-/// Checks the read and write permissions by removing a binding that does not exist. This changes nothing, but the broker
-/// first requires write access to the queue and read access to the exchange of the same name.
+/// Checks the user's read and write permissions on `dead`, the name of the dead-letter queue and exchange, by removing a
+/// binding that does not exist. This changes nothing, but the broker first requires write access to the queue and read access
+/// to the exchange.
 async fn may_write_and_read(live: &LiveConnection, dead: &str, limit: Duration) -> Result<(), BrokerProblem> {
     let channel = live.channel().await.map_err(|_| BrokerProblem::Unreachable)?;
     is_allowed(&with_timeout(limit, channel.queue_unbind(dead.into(), dead.into(), "doctor".into(), FieldTable::default())).await)
@@ -166,8 +169,8 @@ fn is_allowed(result: &Result<(), Error>) -> Result<(), BrokerProblem> {
     }
 }
 
-/// Declares a consistent-hash exchange, publishes an unroutable test message and checks that the broker is not blocked.
-/// Returns whether a large message is rejected.
+/// Declares a temporary consistent-hash exchange, publishes an unroutable test message and checks that the broker is not
+/// blocked. Returns whether the broker rejects a message of 4 MiB.
 async fn probe_publishing(live: &LiveConnection, prefix: &str, limit: Duration) -> Result<bool, BrokerProblem> {
     let channel = live.channel().await.map_err(|_| BrokerProblem::Unreachable)?;
     let name = format!("{prefix}.doctor-{}", std::process::id());
@@ -198,8 +201,8 @@ async fn probe_publishing(live: &LiveConnection, prefix: &str, limit: Duration) 
     Ok(rejects_large)
 }
 
-/// Returns whether the broker rejects a large message. AMQP does not expose `max_message_size`, so it is probed on a separate
-/// channel, which the broker may close.
+/// Returns whether the broker rejects a 4 MiB message to `exchange` as too large. AMQP does not expose `max_message_size`, so
+/// it is probed on a separate channel, which the broker may close.
 async fn rejects_large_message(live: &LiveConnection, exchange: &str, limit: Duration) -> bool {
     let Ok(channel) = live.channel().await else { return false };
     let body = vec![0_u8; LARGE];

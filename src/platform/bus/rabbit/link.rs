@@ -42,7 +42,8 @@ enum State {
 }
 
 impl Link {
-    /// Returns a link and the supervisor future that keeps it connected. `restore` is declared on every new connection.
+    /// Returns a handle to a broker connection, and the supervisor future that keeps it connected until `stop` fires. The
+    /// exchanges and queues in `restore` are declared on every new connection.
     pub(super) fn start(
         settings: ConnectSettings,
         restore: Option<SavedTopology>,
@@ -52,10 +53,10 @@ impl Link {
         (Self { state }, supervise(settings, restore, stop, publish))
     }
 
-    /// Starts an optional connection, which connects only once `needed` is cancelled.
+    /// Starts an optional broker connection, which connects only once `needed` is cancelled.
     ///
     /// It stops permanently when it or one of the `others` hits the broker's connection limit, because it may have taken the
-    /// slot of a lost connection.
+    /// slot that one of them needs to reconnect.
     pub(super) fn start_spare(
         settings: ConnectSettings,
         needed: CancellationToken,
@@ -100,7 +101,8 @@ impl Link {
         }
     }
 
-    /// Returns the connection, waiting for it until `deadline`.
+    /// Returns the broker connection, waiting until `deadline` if it is down. After that, fails with the reason why it is down
+    /// or was rejected.
     pub(super) async fn live(&self, deadline: Instant) -> Result<Arc<LiveConnection>, Error> {
         let mut state = self.state.clone();
         let wait = state.wait_for(|state| matches!(state, State::Live(_)));
@@ -174,7 +176,8 @@ async fn supervise(
     }
 }
 
-/// Connects and declares the topology.
+/// Connects to the broker, trying its nodes from index `from`, and declares the exchanges and queues in `restore`. Also returns
+/// the sender of the connection's "publishing is blocked" flag.
 ///
 /// Fails if the declaration closes the connection, as RabbitMQ before version 4 does for an unknown exchange type. Users of
 /// that connection would otherwise learn only that it is closed.
@@ -196,7 +199,8 @@ async fn connect_and_declare(
     Ok((live, blocked))
 }
 
-/// Monitors a connection until it is unusable, and returns the reason.
+/// Watches a broker connection until it is lost, reported as hung, or `stop` fires, and returns that reason as text. Meanwhile
+/// keeps `blocked` set to whether the broker blocks publishers.
 async fn monitor_connection(live: &LiveConnection, blocked: &watch::Sender<bool>, stop: &CancellationToken) -> String {
     let mut events = pin!(live.connection.events_listener());
     loop {

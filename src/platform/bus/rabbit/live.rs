@@ -63,7 +63,8 @@ impl LiveConnection {
         let _ = timeout(self.call_limit, self.connection.close(200, "bye".into())).await;
     }
 
-    /// Takes a confirm channel from the pool for one batch. It is released when the returned guard is dropped.
+    /// Takes a channel in publisher-confirm mode from the pool for one batch, until the returned guard is dropped. If all are
+    /// busy, waits for the one that `slot_hint` selects.
     pub(super) async fn publishing(&self, slot_hint: usize) -> Result<Publishing<'_>, Error> {
         let free = self.publishing.iter().find_map(|slot| slot.try_lock().ok());
         let mut slot = match free {
@@ -87,14 +88,16 @@ impl Publishing<'_> {
         self.0.as_ref()
     }
 
-    /// Discards a channel whose confirms did not arrive. Dropping the last handle closes it.
+    /// Discards this publishing channel, for example after its confirms timed out, so that the pool opens a new one. Dropping
+    /// the last handle closes it.
     pub(super) fn forget(mut self) {
         *self.0 = None;
     }
 }
 
-/// Tries each node, starting at index `from`, until one accepts the connection. If none does, a rejection is reported in
-/// preference to a timeout.
+/// Tries each broker node, starting at index `from`, until one accepts. Returns the connection and the sender of its
+/// "publishing is blocked" flag. With `probe_first`, a cheap protocol probe precedes each non-TLS attempt. If all fail, a
+/// rejection is reported in preference to a timeout.
 pub(super) async fn connect(
     settings: &ConnectSettings,
     from: usize,
@@ -111,7 +114,8 @@ pub(super) async fn connect(
     Err(reason)
 }
 
-/// Connects to one node. With `probe_first`, used after a failure, a cheap protocol probe comes first, because a suspended broker
+/// Connects to the broker node with index `node`. Returns the connection and the sender of its "publishing is blocked" flag.
+/// With `probe_first`, used after a failure, a cheap protocol probe comes first (without TLS only), because a suspended broker
 /// would block a lapin thread indefinitely.
 async fn connect_to(
     settings: &ConnectSettings,
@@ -143,7 +147,8 @@ async fn connect_to(
     Ok((LiveConnection { connection, node, blocked, suspect, lost, call_limit: settings.call_limit, publishing }, changed))
 }
 
-/// Sends the protocol header and waits for the first byte of the answer.
+/// Checks that a broker node responds: opens a TCP connection, sends the AMQP protocol header and waits up to `limit` for the
+/// first byte of the answer.
 async fn probe_protocol(uri: &AMQPUri, limit: Duration) -> std::io::Result<()> {
     let greeting = async {
         let mut socket = tokio::net::TcpStream::connect((uri.authority.host.as_str(), uri.authority.port)).await?;
@@ -153,7 +158,8 @@ async fn probe_protocol(uri: &AMQPUri, limit: Duration) -> std::io::Result<()> {
     timeout(limit, greeting).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())).map(drop)
 }
 
-/// Runs one broker request with a timeout. Boxed for the same reason as [`Opaque`].
+/// Awaits one broker request, and fails with `Unreachable` if it takes longer than `limit`. Boxed for the same reason as
+/// [`Opaque`].
 pub(super) fn with_timeout<'a, T>(
     limit: Duration,
     request: impl Future<Output = lapin::Result<T>> + Send + 'a,

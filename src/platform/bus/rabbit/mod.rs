@@ -147,7 +147,8 @@ impl RabbitBus {
         Instant::now() + limit
     }
 
-    /// Returns the connection for everything except publishing.
+    /// Returns the broker connection used for consuming and declaring, which is never used for publishing. Waits up to the
+    /// connect timeout if it is down.
     async fn link(&self) -> Result<Arc<LiveConnection>, Error> {
         self.consuming.live(self.deadline_after(self.options.connect_timeout)).await
     }
@@ -215,14 +216,15 @@ impl Bus for RabbitBus {
         Ok(Box::new(RabbitConsumer::start(consumer_channel, &name, prefetch, self.count_for(&name)).await?))
     }
 
-    /// `unsettled` counts only this process's consumers, because AMQP does not report those of others.
+    /// Returns the depth of a queue, or zero if it does not exist. `unsettled` counts only the unacknowledged messages of this
+    /// process's consumers, because AMQP does not report those of others.
     async fn depth(&self, queue: &Queue) -> Result<Depth, Error> {
         let Some(found) = self.inspect_queue(queue).await? else { return Ok(Depth::default()) };
         Ok(Depth { ready: u64::from(found.message_count()), unsettled: self.unsettled_of(&self.names.queue(queue)) })
     }
 
-    /// Publishes an unroutable probe message, which is confirmed but not stored. The broker reports a resource alarm only to
-    /// publishers.
+    /// Checks that the broker accepts messages by publishing an unroutable probe, which is confirmed but not stored. The broker
+    /// reports a resource alarm only to publishers.
     async fn takes_messages(&self) -> Result<(), Error> {
         let deadline = self.deadline_after(PROBE_TIMEOUT);
         let live = self.publishing.live(deadline).await?;

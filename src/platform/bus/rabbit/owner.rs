@@ -15,10 +15,10 @@ use crate::{Error, FOREIGN, PRIORITY, Queue, Topology, has_different_arguments};
 use errors::Fault;
 
 impl RabbitBus {
-    /// Claims the queues for the hub identified by `owner`.
+    /// Marks the queues with this bus's prefix as belonging to the hub identified by `owner`, so that no other hub uses them.
     ///
-    /// Another hub's queues are taken over if they are empty and have no consumers. That hub was abandoned, or will be
-    /// rejected at its next start.
+    /// Another hub's queues are taken over if they are empty and have no consumers. That hub was abandoned, or will be rejected
+    /// at its next start.
     ///
     /// # Errors
     /// Another hub uses the queues, or the broker is unavailable.
@@ -44,7 +44,8 @@ impl RabbitBus {
         Err(fault.hint(format!("{hint} `{}`", self.names.owner())))
     }
 
-    /// Declares the owner exchange for this hub. Returns false if it already names another hub.
+    /// Declares the exchange `<prefix>owner`, whose arguments record that the queues belong to the hub `owner`. Returns false
+    /// if it already names another hub.
     async fn declare_owner(&self, owner: &str) -> Result<bool, Error> {
         let (channel, name) = (self.link().await?.channel().await?, self.names.owner());
         let mut arguments = FieldTable::default();

@@ -26,7 +26,8 @@ const PERSISTENT: u8 = 2;
 
 type PendingPublish<'a> = Pin<Box<dyn Future<Output = lapin::Result<PublisherConfirm>> + Send + 'a>>;
 
-/// Publishes a batch in order and waits for all confirms until `deadline`.
+/// Publishes a batch in order and waits for the publisher confirms until `deadline`. Returns one outcome per message, in order,
+/// with `TimedOut` for confirms that did not arrive.
 pub(super) async fn publish(channel: &Channel, names: &Names, batch: &[Message], deadline: Instant) -> Vec<Confirm> {
     let mut pending: Vec<PendingPublish<'_>> = Vec::with_capacity(batch.len());
     for message in batch {
@@ -102,10 +103,11 @@ async fn send(channel: &Channel, names: &Names, message: &Message) -> lapin::Res
     channel.basic_publish(exchange.into(), key.into(), options, &message.body, properties).await
 }
 
-/// Converts a publisher confirmation, and adds the ID of any returned message to `returned`.
+/// Converts lapin's publisher confirmation to a `Confirm`, and adds the ID of any message that the broker returned as
+/// unroutable to `returned`.
 ///
-/// lapin attaches the oldest returned message to whichever confirm arrives next, so returns must be matched by ID. The
-/// channel must therefore serve one batch at a time, or the ID could show up in another batch.
+/// lapin attaches the oldest returned message to whichever confirm arrives next, so returns must be matched by ID. The channel
+/// must therefore serve one batch at a time, or the ID could show up in another batch.
 fn read(result: lapin::Result<Confirmation>, returned: &mut FxHashSet<String>) -> Confirm {
     let (confirm, bounced) = match result {
         Ok(Confirmation::Ack(bounced)) => (Confirm::Stored, bounced),

@@ -29,8 +29,9 @@ const TAP_QUEUE_LENGTH: i32 = 1000;
 /// Timeout for each broker request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Passes messages arriving at `queue` to `show`, until `limit` are shown or `time` has passed. Returns the number shown.
-/// `on_ready` is called as soon as no new message can be missed.
+/// Passes the ID and body of a copy of each message arriving at `queue` to `show`, until `limit` are shown or `time` has
+/// passed. The queue itself is not consumed. Returns the number shown. `on_ready` is called as soon as no new message can be
+/// missed.
 ///
 /// # Errors
 /// The broker is unavailable, rejects a request, or has no such queue.

@@ -9,9 +9,11 @@ use super::Ordered;
 use crate::{Bus, Message};
 use model::event::Event;
 
-/// Assigns the messages of a batch to rounds, so that no round has two versions of one object.
+/// Assigns the messages of a batch to publishing rounds, each sent after the previous one is confirmed, so that no round has
+/// two versions of one record.
 ///
-/// Most batches need one round. A round for each message of a key would cost a round trip per record when keys are coarse.
+/// Most batches need one round. A round for each message of an ordering key would cost a round trip per record when keys are
+/// coarse.
 #[derive(Debug, Default)]
 pub struct Rounds {
     /// The bus stores batches atomically, so everything is in round 0 and nothing is tracked.
@@ -23,7 +25,8 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// Creates the tracker for a batch of about `objects` objects on this bus.
+    /// Creates the round tracker for one batch that will be published on `bus`. `objects` is a capacity hint: the expected
+    /// number of distinct records.
     pub fn on(bus: &dyn Bus, objects: usize) -> Self {
         let mut rounds = Self { is_atomic: bus.is_atomic(), ..Self::default() };
         if !rounds.is_atomic {
@@ -32,7 +35,8 @@ impl Rounds {
         rounds
     }
 
-    /// Returns the round for the batch's next event and all its copies.
+    /// Returns the publishing round for the batch's next event and all its delivery copies. It is later than the round of any
+    /// different version of the same record, and never earlier than that of a previous event with the same partition key.
     pub fn of(&mut self, event: &Event) -> usize {
         if self.is_atomic {
             return 0;
@@ -42,8 +46,8 @@ impl Rounds {
         self.assign_round(&event.partitionkey, &[object], FxBuildHasher.hash_one((&event.id, &event.division)))
     }
 
-    /// Assigns the batch's next message to a round. It keeps its order within `key` and counts as a new version of each of
-    /// `objects`.
+    /// Assigns the batch's next message to a publishing round. It never overtakes earlier messages with the same `key`.
+    /// `objects` identifies the records that it changes, and it is sent only after earlier messages about them are confirmed.
     pub fn ordered<const N: usize>(&mut self, message: Message, key: impl Hash, objects: [impl Hash; N]) -> Ordered {
         let order = FxBuildHasher.hash_one(key);
         if self.is_atomic {
@@ -72,7 +76,8 @@ impl Rounds {
     }
 }
 
-/// Splits a batch into its non-empty rounds, in order.
+/// Groups the messages of a batch by their `round` number, lowest first, and omits empty rounds. Each group is published only
+/// after the previous one.
 pub(super) fn split_into_rounds(batch: Vec<Ordered>) -> Vec<Vec<Ordered>> {
     let Some(last) = batch.iter().map(|one| one.round).max() else { return Vec::new() };
     if last == 0 {

@@ -19,12 +19,12 @@ pub const SM2_IDENTITY: &str = "1234567812345678";
 
 /// A public key of one algorithm.
 pub trait Verify: Send + Sync {
-    /// The algorithm as `alg` of a signature names it.
+    /// Returns this key's algorithm, which a signature names in its `alg` parameter.
     fn algorithm(&self) -> Algorithm;
     /// Returns whether `signature` is this key's signature of `message`. Signatures are public, so verification involves no
     /// secrets.
     fn verify(&self, message: &[u8], signature: &[u8]) -> bool;
-    /// Returns the key in its text format.
+    /// Formats the public key as `<algorithm name>:<base64>`.
     fn write(&self) -> String;
 }
 
@@ -46,8 +46,8 @@ pub enum Algorithm {
 impl Algorithm {
     pub const ALL: [Self; 3] = [Self::Ed25519, Self::EcdsaP256, Self::Sm2];
 
-    /// Returns the name used in `alg` and as a key prefix. The first two are registered in RFC 9421. The SM2 name is specific
-    /// to the hub.
+    /// Returns the name used in a signature's `alg` parameter and as the prefix of a key's text. The Ed25519 and ECDSA names
+    /// are registered in RFC 9421. The SM2 name is specific to the hub.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Ed25519 => "ed25519",
@@ -70,7 +70,8 @@ impl Verify for Ed25519Key {
         Algorithm::Ed25519
     }
 
-    /// Strict: refuses small-order keys and signatures that are not canonical.
+    /// Returns whether `signature` is this key's Ed25519 signature of `message`. The check is strict: it rejects small-order
+    /// keys and non-canonical signatures.
     fn verify(&self, message: &[u8], signature: &[u8]) -> bool {
         ed25519_dalek::Signature::from_slice(signature).is_ok_and(|signature| self.0.verify_strict(message, &signature).is_ok())
     }

@@ -29,7 +29,8 @@ pub struct Message<'a> {
 const MAX_BASE_BYTES: usize = 64 << 10;
 
 impl Message<'_> {
-    /// Builds the signature base for the given components and parameters.
+    /// Builds the RFC 9421 signature base (the text that is signed) from this message's covered `components` and the
+    /// signature's `parameters`. Fails if a component is missing, repeated or unsupported, or the text exceeds 64 KiB.
     pub fn base(&self, components: &[Item], parameters: &Parameters) -> Result<String, Error> {
         let mut base = String::new();
         let mut seen: Vec<String> = Vec::with_capacity(components.len());
@@ -103,7 +104,8 @@ impl Message<'_> {
     }
 }
 
-/// Percent-encoding of section 2.2.8: everything but letters, digits and `*-._`; a space is `%20`.
+/// Percent-encodes a query parameter as RFC 9421, section 2.2.8 requires: everything but letters, digits and `*-._`, with a
+/// space as `%20`.
 fn encode(text: &str) -> String {
     const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'*').remove(b'-').remove(b'.').remove(b'_');
     utf8_percent_encode(text, ESCAPED).to_string()

@@ -13,7 +13,8 @@ use super::{
 /// Name of the header field.
 pub const FIELD: &str = "content-digest";
 
-/// The value of the field for a body, with SHA-256 (and SM3 for partners that sign with SM2).
+/// Returns the `content-digest` header value for `body`: its SHA-256 and, if `with_sm3`, its SM3, for partners that sign with
+/// SM2.
 pub fn of(body: &[u8], with_sm3: bool) -> String {
     let sha = format!("sha-256=:{}:", STANDARD.encode(Sha256::digest(body)));
     if with_sm3 { format!("{sha}, sm3=:{}:", STANDARD.encode(Sm3::digest(body))) } else { sha }
@@ -42,12 +43,12 @@ pub fn check(field: &str, body: &[u8]) -> Result<(), Error> {
     if verified > 0 { Ok(()) } else { Err(Error::Digest) }
 }
 
-/// SM3 in hex.
+/// Returns the SM3 hash of `body` in hex.
 pub fn sm3_hex(body: &[u8]) -> String {
     hex::encode(Sm3::digest(body))
 }
 
-/// SHA-256 in hex.
+/// Returns the SHA-256 hash of `body` in hex.
 pub fn sha256_hex(body: &[u8]) -> String {
     hex::encode(Sha256::digest(body))
 }
@@ -70,12 +71,12 @@ impl StreamingDigest {
         }
     }
 
-    /// SHA-256 in hex, of all pieces so far.
+    /// Returns the SHA-256 hash, in hex, of all chunks added so far.
     pub fn sha256_hex(&self) -> String {
         hex::encode(self.0.clone().finalize())
     }
 
-    /// SM3 in hex, of all pieces so far, if it is computed.
+    /// Returns the SM3 hash, in hex, of all chunks added so far, or `None` if this hasher was created without SM3.
     pub fn sm3_hex(&self) -> Option<String> {
         self.1.clone().map(|sm3| hex::encode(sm3.finalize()))
     }

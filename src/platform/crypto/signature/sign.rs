@@ -27,7 +27,8 @@ pub fn nonce() -> String {
 }
 
 impl Signer<'_> {
-    /// Adds `content-digest` (if there is a body), `signature-input` and `signature` to the headers of a request.
+    /// Signs an HTTP request (RFC 9421) by adding `signature-input`, `signature` and, if there is a body, `content-digest` to
+    /// `headers`. `created` is the signing time in Unix seconds.
     pub fn sign(&self, url: &url::Url, method: &str, body: &[u8], created: i64, headers: &mut HeaderMap) -> Result<(), Error> {
         if !body.is_empty() {
             set(headers, digest::FIELD, &digest::of(body, self.key.algorithm() == Algorithm::Sm2));
@@ -65,7 +66,7 @@ impl Signer<'_> {
     }
 }
 
-/// Converts a text to a string item, which allows only printable ASCII.
+/// Converts `text` to a structured field string (RFC 8941). Fails unless it is printable ASCII.
 fn string(text: &str) -> Result<BareItem, Error> {
     StringRef::from_str(text).map(|text| BareItem::String(text.to_owned())).map_err(|_| Error::Unreadable("signature-input"))
 }

@@ -12,10 +12,11 @@ pub use sfv::{BareItem, Dictionary, Item, ListEntry as Member, Parameters};
 /// The maximum number of members, items or parameters.
 const MAX_MEMBERS: usize = 64;
 
-/// Parses a dictionary, or returns `None` if it is malformed.
+/// Parses a header value as a structured field dictionary (RFC 8941), or returns `None` if it is malformed or has more than 64
+/// members, items or parameters.
 ///
 /// Duplicate keys are rejected although the standard lets the last one win, because attackers exploit parsers that disagree.
-/// Decimals are rejected, because these headers never use them.
+/// Decimals are rejected, because signature and digest headers never use them.
 pub fn dictionary(text: &str) -> Option<Dictionary> {
     let parser = || Parser::new(text).with_version(Version::Rfc8941);
     let members: Dictionary = parser().parse().ok()?;
@@ -98,12 +99,12 @@ impl<'de> BareItemVisitor<'de> for KeyCounter<'_> {
     }
 }
 
-/// Serializes a dictionary. An empty dictionary gives an empty string.
+/// Serializes a structured field dictionary (RFC 8941) as a header value. An empty dictionary gives an empty string.
 pub fn write_dictionary(members: &Dictionary) -> String {
     members.serialize().unwrap_or_default()
 }
 
-/// Serializes an inner list with its parameters.
+/// Serializes a structured field inner list (RFC 8941) with its parameters, such as `("@method" "@path");created=1`.
 pub fn write_list(items: &[Item], parameters: &Parameters) -> String {
     let mut serializer = ListSerializer::new();
     let mut list = serializer.inner_list();

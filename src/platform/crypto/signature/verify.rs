@@ -31,10 +31,11 @@ pub struct Candidate {
     signature: Vec<u8>,
 }
 
-/// Parses the signatures of a message. Incomplete signatures are skipped if a complete one exists.
+/// Parses the HTTP message signatures (RFC 9421) in `headers` without verifying them. Incomplete signatures are skipped, and
+/// the call fails if no complete one exists.
 ///
-/// A caller that accepts the message must record the nonces of all signatures. Otherwise it could be replayed with the
-/// accepted signature removed.
+/// A caller that accepts the message must record the nonces of all signatures. Otherwise it could be replayed with the accepted
+/// signature removed.
 pub fn candidates(headers: &HeaderMap) -> Result<Vec<Candidate>, Error> {
     let (inputs, signatures) = (members(headers, INPUT)?, members(headers, SIGNATURE)?);
     let (mut found, mut fault) = (Vec::new(), Error::Unsigned);
@@ -108,7 +109,8 @@ impl Candidate {
         Err(Error::Mismatch)
     }
 
-    /// Returns the signature base as the hub computes it, for debugging a mismatch.
+    /// Returns the signature base (the signed text) as the hub computes it for `message`, for debugging a mismatch. Returns
+    /// `None` if a covered component is missing or unsupported.
     pub fn base(&self, message: &Message<'_>) -> Option<String> {
         let authority = without_port(message.authority, message.scheme);
         Message { authority, ..message.clone() }.base(&self.components, &self.parameters).ok()
@@ -156,7 +158,7 @@ fn parameter<'a>(parameters: &'a Parameters, name: &str) -> Option<&'a BareItem>
     parameters.iter().find(|(key, _)| key.as_str() == name).map(|(_, value)| value)
 }
 
-/// The usual port of a scheme is not part of the authority (RFC 9421, section 2.2.3).
+/// Strips the scheme's default port (`:443` or `:80`) from `authority`, as RFC 9421, section 2.2.3 requires.
 fn without_port<'a>(authority: &'a str, scheme: &str) -> &'a str {
     let usual = if scheme == "https" { ":443" } else { ":80" };
     authority.strip_suffix(usual).unwrap_or(authority)

@@ -16,20 +16,20 @@ pub struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    /// Creates a pager. `after` has the sort columns, each with its starting value. The parameters of `sql` are `args`, those
-    /// values, and the limit. A negative limit means unlimited.
+    /// Creates a keyset pager over `sql`. `after` has the index of each sort column in the result, with the value to start
+    /// after. The parameters of `sql` are `args`, those values, and `limit`, the page size. A negative limit means unlimited.
     pub fn new(store: &'a Store, sql: &'a str, args: &'a [Arg], after: Vec<(usize, Arg)>, limit: i64) -> Self {
         let size = usize::try_from(limit).unwrap_or(usize::MAX).max(1);
         Self { store, sql, args, after, size, first: None, is_last: false, done: 0, error: None }
     }
 
-    /// Supplies a first page that has already been read.
+    /// Makes the pager return `rows` as its first page, without querying the database for it.
     #[must_use]
     pub fn beginning_with(self, rows: Vec<Row>) -> Self {
         Self { first: Some(rows), ..self }
     }
 
-    /// Returns the next page, or `None` when enough rows are processed or none remain.
+    /// Returns the next page of rows, or `None` once a full page's worth has been processed successfully or no rows remain.
     ///
     /// # Errors
     /// The database failed.
@@ -54,7 +54,8 @@ impl<'a> Pages<'a> {
         Ok(Some(rows))
     }
 
-    /// Records the result of processing a page: the number of rows done, or an error.
+    /// Adds the number of rows that the caller processed from a page to the pager's count. An error that bad rows may have
+    /// caused is remembered instead, so that paging continues.
     ///
     /// # Errors
     /// The given error, unless rows may have caused it.
@@ -66,7 +67,7 @@ impl<'a> Pages<'a> {
         Ok(())
     }
 
-    /// Returns the number of rows processed.
+    /// Ends paging and returns the total number of rows that were processed successfully.
     ///
     /// # Errors
     /// The last row error, if no row was processed.
@@ -77,8 +78,8 @@ impl<'a> Pages<'a> {
         }
     }
 
-    /// Converts rows with `open` until it has at least one page's worth (and less than two). Also returns the error of the
-    /// last skipped row.
+    /// Reads pages and converts each row with `open`, skipping rows that fail, until one page's worth is converted (always less
+    /// than two) or no rows remain. Returns the converted values and the error of the last skipped row.
     ///
     /// # Errors
     /// The database failed.
@@ -110,8 +111,8 @@ impl<'a> Slices<'a> {
     /// Rows of a slice.
     pub const SIZE: i64 = 5_000;
 
-    /// Creates a scan. The parameters of `sql` are `args`, the key after which the slice starts, and its size. It must return
-    /// one row that starts with the slice's greatest key.
+    /// Creates a scan that runs the aggregate query `sql` over 5,000 table rows at a time. Its parameters are `args`, the key
+    /// after which the slice starts, and the slice size. It must return one row that starts with the slice's greatest key.
     pub fn new(store: &'a Store, sql: &'a str, args: &'a [Arg]) -> Self {
         Self { store, sql, args, after: String::new() }
     }
@@ -122,7 +123,8 @@ impl<'a> Slices<'a> {
         Self { after: key.to_owned(), ..self }
     }
 
-    /// Returns the result row of the next slice, or `None` at the end.
+    /// Runs the aggregate query over the next slice of up to 5,000 table rows. Returns its single result row, or `None` at the
+    /// end of the table.
     ///
     /// # Errors
     /// The database failed.
@@ -136,7 +138,7 @@ impl<'a> Slices<'a> {
         Ok(row)
     }
 
-    /// Sums the second column over all slices.
+    /// Runs the aggregate query over every remaining slice of the table, and returns the sum of its second result column.
     ///
     /// # Errors
     /// The database failed.

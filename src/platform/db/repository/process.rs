@@ -69,7 +69,8 @@ impl Process {
         self.covers("router") && self.may_hold_messages()
     }
 
-    /// Returns how many records the process may have received since its last heartbeat. A hung process does not report them.
+    /// Returns how many more records this process may hold than its last heartbeat reported, up to its prefetch limit. A hung
+    /// process does not report them. It is 0 unless the heartbeat is between 3 and 60 seconds old.
     pub fn unreported_records(&self) -> u64 {
         let records: u64 = self.held.iter().filter(|(queue, _)| queue.starts_with("records.")).map(|(_, held)| held).sum();
         if self.may_hold_messages() && self.silent_ms > LATE_MS { self.prefetch.saturating_sub(records) } else { 0 }
@@ -99,15 +100,16 @@ pub async fn write_heartbeat(tx: &mut Tx, process: &Process) -> Result<(), Error
     tx.execute(&sql, &args).await.map(drop)
 }
 
-/// Records which queues reject a process's messages, or an empty string if none do. The broker reports this only to the
-/// publisher.
+/// Stores, for the process `id`, the names of the `queues` that reject its published messages, or an empty string if none do.
+/// The broker reports this only to the publisher.
 pub async fn report_rejecting_queues(tx: &mut Tx, id: &str, queues: &str) -> Result<(), Error> {
     tx.execute("UPDATE process SET refused_by = $2 WHERE id = $1 AND refused_by <> $2", &[id.into(), queues.into()])
         .await
         .map(drop)
 }
 
-/// Returns the rejecting queues that live processes have reported, over a separate connection as in [`list_from_url`].
+/// Returns the names of the queues that reject published messages, as reported by live hub processes, with one string per
+/// distinct report. Uses a separate connection to the database at `url`.
 ///
 /// # Errors
 /// The database cannot be used.
@@ -121,7 +123,8 @@ fn backend_of(url: &str) -> Backend {
     if url.starts_with("postgres") { Backend::Postgres } else { Backend::Sqlite }
 }
 
-/// Deletes processes that have sent no heartbeat for a day.
+/// Deletes the heartbeat rows of processes that have been silent for a day, or whose heartbeat is over 15 minutes in the
+/// future. Returns the number deleted.
 pub async fn delete_expired(store: &Store) -> Result<u64, Error> {
     let sql = format!("DELETE FROM process WHERE seen_at - {} NOT BETWEEN $1 AND $2", now(store.backend()));
     store.write(&sql, &[(-RETENTION_MS).into(), AHEAD_MS.into()]).await
@@ -131,8 +134,8 @@ fn query(backend: Backend) -> String {
     format!("SELECT {COLUMNS}, {} - seen_at FROM process ORDER BY role, started_at, id", now(backend))
 }
 
-/// Normalises a heartbeat's age. One far in the future predates a clock change, so the process is dead, or it would have sent
-/// another.
+/// Returns a heartbeat's age in milliseconds, never negative. A heartbeat over 15 minutes in the future predates a clock change
+/// and counts as a day old, because a live process would have sent another.
 fn silence(millis: i64) -> i64 {
     if millis < -AHEAD_MS { RETENTION_MS } else { millis.max(0) }
 }
@@ -159,13 +162,14 @@ pub async fn list(store: &Store) -> Result<Vec<Process>, Error> {
     Ok(store.read(&query(store.backend()), &[]).await?.iter().map(read).collect())
 }
 
-/// Like [`list`], inside a transaction.
+/// Lists all hub processes with a heartbeat in the last day, inside a transaction.
 pub async fn list_in(tx: &mut Tx) -> Result<Vec<Process>, Error> {
     let sql = query(tx.backend());
     Ok(tx.read(&sql, &[]).await?.iter().map(read).collect())
 }
 
-/// Like [`list`], over a separate read-only connection. Returns nothing if the table does not exist.
+/// Lists all hub processes with a heartbeat in the last day, over a separate connection to the database at `url`. Returns
+/// nothing if the table does not exist.
 ///
 /// # Errors
 /// The database cannot be used.

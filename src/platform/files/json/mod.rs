@@ -66,7 +66,8 @@ pub fn strict(bytes: &[u8], limits: &Limits) -> Result<Value, Vec<Fault>> {
     }
 }
 
-/// Returns the error for a duplicate member name, if any. For callers whose own parser silently keeps the last value.
+/// Returns an error for the first duplicate member name in the JSON `text`, or `None` if it finds none. For callers whose own
+/// parser silently keeps the last value.
 pub fn find_duplicate_key(text: &str) -> Option<Fault> {
     strict(text.as_bytes(), &Limits::default()).err()?.into_iter().find(|fault| fault.code == DUPLICATE_KEY)
 }
@@ -149,7 +150,8 @@ impl Parser<'_> {
         Stop::Fault(Box::new(self.with_location(fault, self.offset)))
     }
 
-    /// Records a recoverable error. Stops parsing only when the error limit is reached.
+    /// Adds a recoverable JSON error at byte `offset` to the collected errors. Returns `Err`, which stops parsing, only when
+    /// the error limit is reached.
     fn record_error(&mut self, fault: Fault, offset: usize) -> Result<(), Stop> {
         let fault = self.with_location(fault, offset);
         self.faults.push(fault);

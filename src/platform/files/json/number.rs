@@ -29,8 +29,8 @@ pub(super) fn length(bytes: &[u8]) -> usize {
     offset
 }
 
-/// Parses a number as `i64` or `f64` if that is lossless. An integer must fit 64 bits. For a float, its shortest decimal form
-/// must equal the input.
+/// Parses a JSON number as `i64` or `f64`, or returns `None` if that would lose digits. An integer must fit 64 bits. For a
+/// float, its shortest decimal form must equal the input.
 pub(super) fn exact(text: &str) -> Option<Value> {
     if !text.bytes().any(|byte| matches!(byte, b'.' | b'e' | b'E')) {
         return text.parse::<i64>().ok().map(Value::from);
@@ -44,7 +44,8 @@ pub(super) fn exact(text: &str) -> Option<Value> {
     same.then_some(Value::Number(number))
 }
 
-/// Returns a number's significant digits without leading or trailing zeros, and the power of ten of the last digit.
+/// Splits a JSON number into its significant digits, without sign or leading and trailing zeros, and the power of ten of the
+/// last digit. Returns `None` if the exponent overflows.
 fn normal(text: &str) -> Option<(String, i64)> {
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));

@@ -57,12 +57,14 @@ pub struct Status {
 }
 
 impl Status {
-    /// Reads the top-level fields of a JSON response.
+    /// Extracts the success flag, result code and error indications from the top-level fields of a JSON response body. A body
+    /// that is not an object gives an empty status.
     pub fn of(document: &Value) -> Self {
         document.as_object().map(Self::of_fields).unwrap_or_default()
     }
 
-    /// Reads a set of fields. An XML attribute, named `element@attribute`, counts under the name of the attribute.
+    /// Extracts the success flag, result code and error indications from a response's fields by their conventional names, such
+    /// as `success`, `code` and `msg`. An XML attribute, named `element@attribute`, counts under the name of the attribute.
     pub fn of_fields(fields: &Map<String, Value>) -> Self {
         let (mut status, mut best_rank) = (Self::default(), usize::MAX);
         for (name, value) in fields {
@@ -86,13 +88,15 @@ impl Status {
         status
     }
 
-    /// Whether the response clearly reports a failure. A flag takes precedence over codes, and a code over messages.
+    /// Returns whether the response body clearly reports a failure. A flag field such as `success` takes precedence over result
+    /// codes, and a result code over message text.
     pub fn is_failure(&self) -> bool {
         let has_success_code = self.code.as_deref().is_some_and(is_success_code);
         self.flag.map_or(self.has_error || (self.has_failure_message && !has_success_code), |flag| !flag)
     }
 
-    /// Whether the code is one that services commonly use for success.
+    /// Returns whether the response has a result code that services commonly use for success, including ambiguous ones such as
+    /// `1` or `10000`.
     pub fn has_conventional_code(&self) -> bool {
         self.code.as_deref().is_some_and(|code| is_success_code(code) || AMBIGUOUS_CODES.contains(&code))
     }
@@ -102,7 +106,8 @@ fn normalise(text: &str) -> String {
     text.to_lowercase().replace(['_', ' '], "").trim().to_owned()
 }
 
-/// The normalised text of a string, number or boolean that is not blank. All codes from 200 to 299 become `200`.
+/// Returns a string, number or boolean as lower-case text without spaces and underscores, with any code from 200 to 299 as
+/// `200`. An XML element's `#text` is used if present. Returns `None` for blank or other values.
 fn scalar(value: &Value) -> Option<String> {
     let text = match value.get("#text").unwrap_or(value) {
         Value::String(text) => normalise(text),

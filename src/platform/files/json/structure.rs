@@ -41,7 +41,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Reads a scalar or an empty container whole; `None` after opening a container with content.
+    /// Starts reading the JSON value at the cursor. Returns a scalar or an empty array or object whole. For a non-empty array
+    /// or object, pushes it on the stack and returns `None`.
     fn begin(&mut self) -> Result<Option<Value>, Stop> {
         self.skip_whitespace();
         self.charge_memory(VALUE_BYTES)?;
@@ -79,7 +80,8 @@ impl Parser<'_> {
         Ok(None)
     }
 
-    /// After a value inside a container: true at a comma, false at the closing bracket.
+    /// Consumes the delimiter after a value in an array or object. Returns true for a comma and false for the closing bracket
+    /// `close`. Anything else is a syntax error.
     fn more(&mut self, close: u8) -> Result<bool, Stop> {
         self.skip_whitespace();
         match self.peek() {
@@ -93,7 +95,8 @@ impl Parser<'_> {
         Ok(true)
     }
 
-    /// Reads `"name":` of the object on top of the stack.
+    /// Reads a member name and its colon, and stores the name in the innermost open object. A duplicate name is recorded as a
+    /// recoverable error.
     fn name(&mut self) -> Result<(), Stop> {
         self.skip_whitespace();
         if self.peek() != Some(b'"') {

@@ -31,7 +31,7 @@ impl Parser<'_> {
         Ok(text)
     }
 
-    /// Moves on to the next quote, backslash or control character.
+    /// Advances the cursor to the next quote, backslash or control character in a JSON string, or to the end of the input.
     fn plain(&mut self) {
         let rest = &self.bytes[self.offset..];
         let length = rest.iter().position(|byte| matches!(byte, b'"' | b'\\' | 0..0x20));
@@ -58,7 +58,8 @@ impl Parser<'_> {
         })
     }
 
-    /// `\uXXXX`, or a pair of them for a character beyond U+FFFF.
+    /// Decodes the `\uXXXX` escape that begins at byte `start`, or a surrogate pair of them. U+0000 and a lone surrogate are
+    /// recorded as recoverable errors and become U+FFFD.
     fn unicode(&mut self, start: usize) -> Result<char, Stop> {
         let unit = self.hex4()?;
         if unit == 0 {
@@ -93,7 +94,8 @@ impl Parser<'_> {
         Ok(unit)
     }
 
-    /// Reads a number. The cursor must be on its first character.
+    /// Reads the JSON number at the cursor. A number that cannot be stored exactly is recorded as a recoverable error and
+    /// becomes `null`.
     pub(super) fn number(&mut self) -> Result<Value, Stop> {
         let start = self.offset;
         let end = start + super::number::length(&self.bytes[start..]);

@@ -159,7 +159,8 @@ fn write_temporary(path: &Path, text: &str) -> std::io::Result<PathBuf> {
     Ok(temp_path)
 }
 
-/// Creates the file atomically. An existing file is left unchanged.
+/// Atomically creates the file `path` with `text`, readable only by its owner. An existing file is left unchanged, which is not
+/// an error.
 fn write_private(path: &Path, text: &str) -> std::io::Result<()> {
     let temp_path = write_temporary(path, text)?;
     let linked = fs::hard_link(&temp_path, path);

@@ -73,8 +73,9 @@ impl Keys {
         with(&self.aes).or_else(|| with(&self.previous.as_ref()?.aes))
     }
 
-    /// Re-encrypts a value from the previous key to the current key, trying each of `purposes` and the empty purpose. Returns
-    /// `None` if the previous key cannot decrypt it.
+    /// Re-encrypts a value from the previous encryption key to the current one during a key rotation. Tries each of `purposes`,
+    /// then an empty string, as the AES-GCM associated data. Returns `None` if there is no previous key or it cannot decrypt
+    /// the value.
     pub fn reseal(&self, sealed: &str, purposes: &[&str]) -> Option<String> {
         // Nonce and tag alone are 28 bytes.
         let previous = Cipher::new(&self.previous.as_ref().filter(|_| sealed.len() >= 40)?.aes);

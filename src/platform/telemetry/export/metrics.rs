@@ -16,7 +16,7 @@ use url::Url;
 use super::{transport, variables::Signal};
 use crate::meter;
 
-/// Starts the periodic export to `url`.
+/// Starts pushing this process's metrics periodically to the OTLP/HTTP collector at `url`.
 ///
 /// # Errors
 /// Returns the reason why no metrics are exported.

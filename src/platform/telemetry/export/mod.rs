@@ -53,13 +53,14 @@ pub fn start(config: &Config, role: &str) -> Result<(), Fault> {
     Ok(())
 }
 
-/// Returns the configuration error that would prevent the exporter from starting, if any.
+/// Returns an error if the URL of the trace collector cannot be parsed, which would prevent the exporter from starting. Returns
+/// `None` if it is valid or no traces are exported.
 pub fn config_error(traces: &Traces) -> Option<Fault> {
     parsed(&used(traces)?).err()
 }
 
-/// Returns an error if the URL parses but is not HTTP, so that every span would be dropped. For example, `collector:4318`
-/// parses with the scheme `collector`.
+/// Returns an error if the trace collector's URL parses but is not HTTP, so that every span would be dropped. For example,
+/// `collector:4318` parses with the scheme `collector`.
 pub fn check_url_scheme(traces: &Traces) -> Option<Fault> {
     let url = parsed(&used(traces)?).ok()?;
     (!matches!(url.scheme(), "http" | "https")).then(|| {

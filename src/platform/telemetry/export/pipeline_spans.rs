@@ -14,7 +14,8 @@ use crate::{
 use errors::Code;
 use model::event::{DeliveryId, Event, SubscriptionId, System, is_derived};
 
-/// Exports the `read` and `map` spans of a batch, and one `publish` span per record.
+/// Exports the `read` and `map` trace spans of a batch of `rows` source rows, and one `publish` span for each of the `events`
+/// mapped from them. Does nothing unless the batch's trace is sampled.
 pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, map: SpanTiming, publish: SpanTiming) {
     let Some(first) = events.first().filter(|_| is_enabled()).and_then(Context::of) else { return };
     let trace = first.trace_id().to_owned();
@@ -58,7 +59,8 @@ pub fn mapped(system: &System, rows: usize, events: &[Event], read: SpanTiming, 
     }
 }
 
-/// Exports the `route` span of a record with its outcome.
+/// Exports the `route` trace span of an event, with the router's `outcome` and the error code `fault` if routing failed. Does
+/// nothing unless the event's trace is sampled.
 pub fn routed(event: &Event, outcome: &'static str, fault: Option<Code>, timing: SpanTiming) {
     let Some(context) = sampled_context(event) else { return };
     let mut attributes = of(event);
@@ -98,7 +100,8 @@ pub fn delivered<R>(
     });
 }
 
-/// Exports a `receipt` span for each delivery whose receipt is in the database and the ledger.
+/// Exports a `receipt` trace span for each sampled delivery in `recorded`, whose delivery receipts the caller has stored in the
+/// database and the audit ledger.
 pub fn receipts<'a, R: 'a>(
     subscription: &SubscriptionId,
     recorded: impl Iterator<Item = (&'a Event<R>, &'a DeliveryId)>,

@@ -71,7 +71,8 @@ impl Messaging {
         }
     }
 
-    /// Returns the attributes of a span that sends a record to the bus or receives one. Other spans have none.
+    /// Returns the OpenTelemetry `messaging.*` attributes for a producer span (publishing to the bus) or a consumer span
+    /// (routing from it). Other span kinds get none.
     fn attributes(&self, kind: &SpanKind) -> Vec<KeyValue> {
         let (operation, name) = match kind {
             SpanKind::Producer => ("send", "publish"),
@@ -101,7 +102,7 @@ impl SpanTiming {
         Self { start, end: start }
     }
 
-    /// Ends now.
+    /// Returns this timing with its end set to now. Does not read the clock if trace export is off.
     pub fn end(mut self) -> Self {
         if sampling::is_enabled() {
             self.end = now();

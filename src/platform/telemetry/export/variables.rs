@@ -27,7 +27,7 @@ fn variable(name: &str) -> Option<String> {
 }
 
 impl Signal {
-    /// The signal's part of a variable name.
+    /// Returns `TRACES` or `METRICS`, as used in variable names such as `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT`.
     fn infix(self) -> &'static str {
         match self {
             Self::Traces => "TRACES",
@@ -35,7 +35,8 @@ impl Signal {
         }
     }
 
-    /// Reads the exporter option for this signal, falling back to the option for all signals.
+    /// Reads the variable `OTEL_EXPORTER_OTLP_<TRACES or METRICS>_<name>` for this signal, falling back to
+    /// `OTEL_EXPORTER_OTLP_<name>`. Returns `None` if neither is set.
     fn option(self, name: &str) -> Option<String> {
         variable(&format!("OTEL_EXPORTER_OTLP_{}_{name}", self.infix()))
             .or_else(|| variable(&format!("OTEL_EXPORTER_OTLP_{name}")))
@@ -60,14 +61,16 @@ impl Signal {
         }
     }
 
-    /// Appends the signal's path to a collector URL, before its query. The URL may already end with the path for traces.
+    /// Appends `/v1/traces` or `/v1/metrics` to the collector URL `base`, before its query. A `/v1/traces` that `base` already
+    /// ends with is removed first.
     fn append_path(self, base: &str) -> String {
         let (base, query) = base.split_at(base.find('?').unwrap_or(base.len()));
         let base = base.trim_end_matches('/');
         format!("{}/v1/{}{query}", base.strip_suffix("/v1/traces").unwrap_or(base), self.infix().to_ascii_lowercase())
     }
 
-    /// Returns the configured protocol if it is not the supported `http/protobuf`.
+    /// Returns the name of the OTLP protocol that the `OTEL_*` variables ask for, if the hub does not support it. Returns
+    /// `None` if it is unset or `http/protobuf`.
     pub(super) fn unsupported_protocol(self) -> Option<&'static str> {
         match self.option("PROTOCOL")?.as_str() {
             "http/protobuf" => None,
@@ -83,8 +86,8 @@ impl Signal {
         millis.map_or(DEFAULT_TIMEOUT, |millis| Duration::from_millis(millis.into()))
     }
 
-    /// Returns the configured headers, still percent-encoded. The library alone would let an empty variable for this signal hide
-    /// the variable for all signals.
+    /// Returns the HTTP headers for the collector from the `OTEL_*_HEADERS` variables, still percent-encoded. The OTLP library
+    /// alone would let an empty variable for this signal hide the variable for all signals.
     pub(super) fn headers(self) -> HashMap<String, String> {
         let text = self.option("HEADERS").unwrap_or_default();
         pairs(&text).map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
@@ -100,8 +103,8 @@ pub(super) fn sample_ratio(share: f64) -> f64 {
     })
 }
 
-/// Returns the fraction of traces that a standard sampler keeps. Every trace starts in the hub, so a parent-based sampler decides
-/// like its root sampler.
+/// Returns the fraction of traces that the OpenTelemetry `sampler` keeps, or `None` if it or its ratio `argument` is
+/// unsupported. Every trace starts in the hub, so a parent-based sampler decides like its root sampler.
 fn sampler_ratio(sampler: &str, argument: Option<&str>) -> Option<f64> {
     match sampler.to_ascii_lowercase().trim_start_matches("parentbased_") {
         "always_on" => Some(1.0),
@@ -111,7 +114,8 @@ fn sampler_ratio(sampler: &str, argument: Option<&str>) -> Option<f64> {
     }
 }
 
-/// Describes this process to the collector. The operator's attributes override the hub's defaults.
+/// Builds the OpenTelemetry resource that identifies this process and its `role` to the collector. `OTEL_RESOURCE_ATTRIBUTES`
+/// and `OTEL_SERVICE_NAME` override the hub's defaults.
 pub(super) fn resource(role: &str) -> Resource {
     Resource::builder_empty()
         .with_detector(Box::new(TelemetryResourceDetector))
@@ -127,7 +131,8 @@ pub(super) fn resource(role: &str) -> Resource {
         .build()
 }
 
-/// Parses resource attributes. The SDK's own detector does not percent-decode the values.
+/// Parses the `key=value,key=value` list of `OTEL_RESOURCE_ATTRIBUTES` and percent-decodes the values, which the SDK's own
+/// detector does not do.
 fn attributes(text: &str) -> Vec<KeyValue> {
     let decode = |value| percent_decode_str(value).decode_utf8_lossy().into_owned();
     pairs(text).map(|(key, value)| KeyValue::new(key.to_owned(), decode(value))).collect()

@@ -31,8 +31,8 @@ pub fn redact_numbers(text: &str) -> String {
     redact_groups(&out)
 }
 
-/// Returns whether a word is a hub id, or the end of a UUID that starts in `before`. All of them contain lower-case hex with
-/// at least one letter.
+/// Returns whether `word` is an ID that the hub generates, such as a hash or a settlement number, and so needs no redaction.
+/// `before` is the preceding text, used to recognize the last group of a UUID.
 fn is_id(word: &str, before: &str) -> bool {
     match word.len() {
         // A derived id or a hash.
@@ -58,8 +58,8 @@ fn is_short_hash(word: &str) -> bool {
     is_lettered(word) && word.split(|c: char| !c.is_ascii_digit()).all(|run| run.len() < 15)
 }
 
-/// Returns whether a word is a settlement number: `JS`, a date and a hash. The digits of the date and the hash may form one
-/// long run.
+/// Returns whether a word is a medical assistance settlement number (`JS`, a date and a hash) that contains no valid resident
+/// ID number. The digits of the date and the hash may form one long run.
 fn is_settlement(word: &str) -> bool {
     let Some((day, hash)) = word.strip_prefix("JS20").and_then(|rest| rest.split_at_checked(6)) else { return false };
     let has_id_number =
@@ -90,7 +90,7 @@ fn redact_word(word: &str, out: &mut String) {
     out.pop();
 }
 
-/// Full-width digits and X as plain ones.
+/// Converts a full-width digit or X to its ASCII form. Other characters are returned unchanged.
 fn narrow(c: char) -> char {
     match c {
         '０'..='９' | 'Ｘ' | 'ｘ' => char::from_u32(c as u32 - 0xFEE0).unwrap_or(c),
@@ -98,7 +98,8 @@ fn narrow(c: char) -> char {
     }
 }
 
-/// If the text starts with a number in one of the grouped formats, returns the rest.
+/// If `text` starts with an ID, bank card or mobile number written in groups, such as `138 0000 0000`, returns the text after
+/// it. Otherwise returns `None`.
 fn after_groups(text: &str) -> Option<&str> {
     GROUPED.iter().find_map(|shape| {
         let mut chars = text.chars();

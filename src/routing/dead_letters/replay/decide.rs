@@ -21,8 +21,8 @@ use telemetry::log::redact_numbers;
 /// Number of dead letters per transaction.
 const CHUNK_SIZE: usize = 2_048;
 
-/// Returns the ids of the matching replayable dead letters, oldest first. A confirmed decision applies to exactly these, not
-/// to later ones.
+/// Returns the ids of the dead letters that match `filter` and can be replayed, oldest first. Once the operator confirms, the
+/// replay applies to exactly these ids, not to dead letters that arrive later.
 pub async fn replayable(store: &Store, filter: &Filter) -> Result<Vec<String>, Error> {
     repository::matching_ids(store, filter, Selection::Replayable).await
 }
@@ -37,8 +37,9 @@ pub async fn recallable(store: &Store, filter: &Filter) -> Result<Vec<String>, E
     repository::matching_ids(store, filter, Selection::Recallable).await
 }
 
-/// Undoes a discard: marks [`recallable`] dead letters for replay and records the reason in the ledger. Returns how many were
-/// still discarded. It is separate from [`request`], which must not undo discards made after the dead letters were counted.
+/// Undoes a discard: marks the dead letters with these `ids` (from [`recallable`]) for replay, and writes `reason` to the audit
+/// ledger, signed with `key`. Returns how many were still discarded and so were marked. It is separate from [`request`], which
+/// must not undo discards made after the ids were selected.
 pub async fn undo_discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &redact_numbers(reason);
     let mut count = 0;
@@ -53,8 +54,8 @@ pub async fn undo_discard(store: &Store, key: Arc<SigningKey>, ids: &[String], r
     Ok(count)
 }
 
-/// Marks [`replayable`] dead letters for replay and records the reason in the ledger. Returns how many were still awaiting a
-/// decision.
+/// Marks the dead letters with these `ids` (from [`replayable`]) for replay by a running hub, and writes `reason` to the audit
+/// ledger, signed with `key`. Returns how many were marked. Those already replayed or discarded are skipped.
 pub async fn request(store: &Store, key: Arc<SigningKey>, mut ids: &[String], reason: &str) -> Result<u64, Error> {
     let mut count = 0;
     while !ids.is_empty() {
@@ -66,8 +67,8 @@ pub async fn request(store: &Store, key: Arc<SigningKey>, mut ids: &[String], re
     Ok(count)
 }
 
-/// Runs the first chunk of a [`request`] in the transaction of the caller that approves it. Returns the number marked and the
-/// remaining ids.
+/// Marks the open dead letters among the first 2,048 `ids` for replay and writes `reason` to the audit ledger, inside the
+/// caller's transaction. Returns the number marked and the remaining ids, for a later [`request`].
 pub async fn request_first<'a>(
     tx: &mut Tx,
     key: &Arc<SigningKey>,
@@ -83,11 +84,10 @@ pub async fn request_first<'a>(
     Ok((rows.len() as u64, rest))
 }
 
-/// Discards [`discardable`] dead letters and records the reason. Reconciliation counts their records as rejected, and dead
-/// letters waiting behind them are replayed.
+/// Discards the dead letters with these `ids` (from [`discardable`]), writes `reason` to the audit ledger, and returns the
+/// number discarded. Reconciliation counts their records as rejected, and dead letters waiting behind them are replayed.
 ///
-/// The newest are discarded first. Otherwise, discarding an older one would release a newer one that should also be
-/// discarded.
+/// The newest are discarded first. Otherwise, discarding an older one would release a newer one that should also be discarded.
 pub async fn discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason: &str) -> Result<u64, Error> {
     let reason = &redact_numbers(reason);
     let mut count = 0;
@@ -105,8 +105,8 @@ pub async fn discard(store: &Store, key: Arc<SigningKey>, ids: &[String], reason
     Ok(count)
 }
 
-/// Stops a replay by reverting the dead letters that are not yet published, and returns their number. It starts with the
-/// newest, because the hub is publishing the oldest meanwhile.
+/// Stops all replays: returns the marked dead letters that are not yet published to their previous state, records `by` in the
+/// audit ledger, and returns their number. It starts with the newest, because the hub is publishing the oldest meanwhile.
 pub async fn stop(store: &Store, by: Actor<'_>) -> Result<u64, Error> {
     let mut count = 0;
     for chunk in repository::replaying_ids(store).await?.rchunks(CHUNK_SIZE) {

@@ -43,14 +43,15 @@ fn entry(dead_letter: &ChangedDeadLetter, kind: Kind, reason: &str) -> Entry {
     Entry { kind, event_id: event_id.clone(), system: system.clone(), bookdate: bookdate.clone(), dataset: dataset.clone(), body }
 }
 
-/// Adds `sign` to the parked count of the record of each delivery among these dead letters. The counts are summed first, because
-/// two receivers may have parked the same record and a statement updates each row only once.
+/// Adjusts reconciliation's count of parked deliveries by `sign` (1 or -1) for each delivery dead letter in `rows`. The counts
+/// are summed per record first, because two receivers may have parked the same record and a statement updates each row only
+/// once.
 async fn add_parked(tx: &mut Tx, rows: impl Iterator<Item = &ChangedDeadLetter>, sign: i64) -> Result<(), Error> {
     let counts = per_occurrence(rows.filter(|row| row.is_delivery()));
     arrival::add_parked(tx, &counts, sign).await
 }
 
-/// Counts the dead letters of each occurrence.
+/// Counts the dead letters in `rows` by occurrence ID, which identifies one appearance of a record at its source.
 fn per_occurrence<'a>(rows: impl Iterator<Item = &'a ChangedDeadLetter>) -> BTreeMap<&'a str, i64> {
     let mut counts = BTreeMap::new();
     for row in rows {
@@ -59,7 +60,8 @@ fn per_occurrence<'a>(rows: impl Iterator<Item = &'a ChangedDeadLetter>) -> BTre
     counts
 }
 
-/// Closes dead letters whose replay succeeded.
+/// Sets the dead letters with these `ids` to `replayed`, after their messages were processed successfully. This includes any
+/// whose replay an operator stopped during processing.
 pub async fn close_replayed(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Result<(), Error> {
     let ids: Vec<&str> = ids.collect();
     if repository::close(tx, &ids, CloseReason::Replayed).await?.len() == ids.len() {
@@ -72,8 +74,8 @@ pub async fn close_replayed(tx: &mut Tx, ids: impl Iterator<Item = &str>) -> Res
     repository::close(tx, &ids, CloseReason::Replayed).await.map(drop)
 }
 
-/// Marks for replay the dead letters that were waiting behind now replayed or discarded ones with these keys. Returns the
-/// ledger entries for them.
+/// After dead letters with the partition `keys` were replayed or discarded, marks the dead letters parked behind them for
+/// replay. Returns audit ledger entries for the caller to append.
 ///
 /// It marks only dead letters that were parked solely for ordering, and none beyond an older dead letter with an error of its
 /// own.
@@ -94,7 +96,8 @@ pub async fn release_followers(
     Ok(rows.iter().map(|row| entry(row, Kind::Replayed, NOTE)).collect())
 }
 
-/// Calls [`release_followers`] for dead letters from any mix of stages and receivers.
+/// Marks for replay the dead letters that were parked only to keep their order behind `dead_letters`, which may come from any
+/// mix of stages and receivers. Returns audit ledger entries for the caller to append.
 async fn release_all_followers(tx: &mut Tx, dead_letters: impl Iterator<Item = &ChangedDeadLetter>) -> Result<Vec<Entry>, Error> {
     let mut queues: BTreeMap<(&str, &str), Vec<&str>> = BTreeMap::new();
     for row in dead_letters {
@@ -107,9 +110,11 @@ async fn release_all_followers(tx: &mut Tx, dead_letters: impl Iterator<Item = &
     Ok(entries)
 }
 
-/// Reverts dead letters marked for replay to their previous state, and returns their number. Call it at the start of a
-/// transaction. A rejected dead letter blocked its key only while it was marked, so those parked behind it meanwhile are
-/// replayed.
+/// Cancels the replay of the dead letters that `which` selects, restores their previous state, and returns their number. Call
+/// it at the start of a transaction.
+///
+/// A rejected dead letter blocked its partition key only while marked for replay, so those parked behind it meanwhile are
+/// replayed. With `keys`, that is written to the audit ledger.
 async fn revert_replay(tx: &mut Tx, keys: Option<&Keys>, which: Unmark<'_>) -> Result<usize, Error> {
     orphans::lock_dead_letters(tx).await?;
     let rows = repository::unmark(tx, which).await?;
@@ -123,7 +128,8 @@ async fn revert_replay(tx: &mut Tx, keys: Option<&Keys>, which: Unmark<'_>) -> R
     Ok(rows.len())
 }
 
-/// Derives a new occurrence id for replaying a router dead letter. With its old id, the router would drop it as a duplicate.
+/// Derives a new occurrence ID (the ID of one appearance of a record) for replaying a dead letter of the routing stage. With
+/// its old `occurrence`, the router would drop it as a duplicate.
 pub fn replay_occurrence(event: &EventId, occurrence: &str) -> Occurrence {
     Occurrence::derive(event, &format!("replay/{occurrence}"))
 }
@@ -140,8 +146,9 @@ pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToke
     })
 }
 
-/// Publishes one batch of marked dead letters, oldest first. Unconfirmed ones stay marked and are retried. A newer dead
-/// letter with the same key that gets ahead waits at the consumer.
+/// Republishes up to 500 dead letters that are marked for replay, oldest first. Those that the bus does not confirm stay marked
+/// and are retried, and those that cannot be sent return to their previous state. A newer dead letter with the same partition
+/// key that gets ahead waits at the consumer.
 async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Error> {
     let rows = repository::oldest_marked(store, PER_SECOND).await?;
     if rows.is_empty() {
@@ -177,8 +184,9 @@ async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Erro
     mark_sent(store, keys, &sent, &reverted).await
 }
 
-/// Marks `sent` as underway and restores the previous state of `reverted`. It updates only dead letters unchanged since they were
-/// read, because one may have been processed and marked again meanwhile.
+/// Sets the republished dead letters in `sent` to `underway`, and returns those in `reverted` to their state before the replay.
+/// It updates only dead letters unchanged since they were read, because one may have been processed and marked for replay again
+/// meanwhile.
 async fn mark_sent(store: &Store, keys: &Keys, sent: &[&MarkedDeadLetter], reverted: &[&MarkedDeadLetter]) -> Result<(), Error> {
     if !reverted.is_empty() {
         let mut tx = store.begin().await?;
@@ -205,8 +213,9 @@ fn message(row: &MarkedDeadLetter, keys: &Keys) -> Option<Message> {
     replay_record_message(&body, &row.occurrence)
 }
 
-/// Builds the replay message for a router dead letter. It parses as strictly as the router, because reserialising would let a
-/// record with a duplicate field pass with one of its values.
+/// Builds the bus message that replays a dead letter of the routing stage, with a new occurrence ID. Returns `None` if `body`
+/// is not a valid event. It parses as strictly as the router, because reserialising would let a record with a duplicate field
+/// pass with one of its values.
 fn replay_record_message(body: &[u8], occurrence: &str) -> Option<Message> {
     let mut event: Event = serde_json::from_value(strict(body, &Limits::default()).ok()?).ok()?;
     event.occurrence = replay_occurrence(&event.id, occurrence);

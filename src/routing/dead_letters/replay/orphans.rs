@@ -11,20 +11,21 @@ fn followers(dead_letters: &[DeadLetter]) -> impl Iterator<Item = &DeadLetter> {
     })
 }
 
-/// Takes the lock that serialises discarding dead letters with storing their followers, so that each sees the other's result.
-/// Take it before any row lock.
+/// Takes the transaction-level lock that serialises discarding dead letters with parking newer messages behind them, so that
+/// each sees the other's result. Take it before any row lock.
 pub(super) async fn lock_dead_letters(tx: &mut Tx) -> Result<(), Error> {
     tx.lock_named("letters").await
 }
 
-/// Takes the dead letter lock if any of these dead letters waits behind another. Call it at the start of the transaction that
-/// stores them.
+/// Takes the lock that excludes concurrent discards, if any of `dead_letters` is parked only to keep its order behind an older
+/// dead letter. Call it at the start of the transaction that stores them.
 pub async fn lock_if_followers(tx: &mut Tx, dead_letters: &[DeadLetter]) -> Result<(), Error> {
     if followers(dead_letters).next().is_none() { Ok(()) } else { lock_dead_letters(tx).await }
 }
 
-/// Marks newly stored followers for replay if no other dead letter blocks their key, and returns the ledger entries. All
-/// `dead_letters` must have the same stage and receiver.
+/// Marks for replay those newly stored `dead_letters` that were parked only for ordering, if no other dead letter still blocks
+/// their partition key. Returns audit ledger entries for the caller to append. All `dead_letters` must have the same stage and
+/// receiver.
 pub async fn release_orphans(tx: &mut Tx, dead_letters: &[DeadLetter]) -> Result<Vec<Entry>, Error> {
     let Some(DeadLetter { stage, subscription, .. }) = followers(dead_letters).next() else { return Ok(Vec::new()) };
     let stored: Vec<&DeadLetter> = followers(dead_letters).collect();

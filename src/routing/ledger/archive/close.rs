@@ -32,8 +32,8 @@ const MONTH: i64 = 30 * clock::DAY_MS;
 /// The file extension of a part.
 const EXTENSION: &str = ".ndjson.zst";
 
-/// Archives the rows written before `before` and returns their number. Stops at the first day that has an undelivered record,
-/// which may have to be sent again.
+/// Moves the audit ledger's routing and delivery rows written before `before` (Unix milliseconds) to archive files, and returns
+/// their number. Stops at the first day that has an undelivered record, which may have to be sent again.
 ///
 /// # Errors
 /// The database or the archive failed. Rows already moved stay archived, and the rest is moved next time.
@@ -59,7 +59,8 @@ pub async fn close(store: &Store, keys: &Keys, before: i64, cancel: &Cancellatio
     Ok(moved)
 }
 
-/// Counts the archivable rows in the database that were written before `before`.
+/// Counts the routing and delivery entries of the audit ledger that were written before `before` (Unix milliseconds) and are
+/// still in the database.
 ///
 /// # Errors
 /// The database failed.
@@ -71,7 +72,8 @@ pub async fn count_older(store: &Store, before: i64) -> Result<i64, Error> {
     Ok(rows)
 }
 
-/// Returns the first reconciliation day with a delivery in flight, if that day began before `before`.
+/// Returns the earliest reconciliation day (`yyyy-mm-dd`) that still has a delivery in flight, if it began before `before`
+/// (Unix milliseconds). Ledger rows from that day on cannot be archived yet.
 ///
 /// # Errors
 /// The database failed.
@@ -79,14 +81,16 @@ pub async fn held_back(store: &Store, before: i64) -> Result<Option<String>, Err
     Ok(books::first_open_day(store).await?.filter(|day| held_since(day) < before))
 }
 
-/// Returns the start of a reconciliation day. A direct publisher may send an invalid date, such as with day and month
-/// swapped, for which the start of its year is used.
+/// Returns the start of `day` (`yyyy-mm-dd`) in Unix milliseconds. A system that publishes directly to the bus may send an
+/// invalid date, such as with day and month swapped. That gives the start of its year, or else 0.
 fn held_since(day: &str) -> i64 {
     let new_year = || clock::beginning_of(&format!("{}-01-01", day.get(..4)?));
     clock::beginning_of(day).or_else(new_year).unwrap_or(0)
 }
 
-/// Returns the last row of the next part, which never splits a pack, or `None` if there are too few rows yet.
+/// Returns the sequence number at which a ledger chain's next archive file ends, given the last archived entry `end` and the
+/// cutoff time `before`. It never splits a pack (entries stored in one row). Returns `None` until 100,000 entries are older
+/// than `before`, or one is 30 days older.
 async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Result<Option<i64>, Error> {
     let is_full = chains::write_time(store, chain, end + MAX_PART_ROWS).await?.is_some_and(|at| at < before);
     if !is_full && !has_older(store, chain, end, before - MONTH).await? {
@@ -97,7 +101,8 @@ async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Resu
     Ok(last.map(|last| last.max(end + 1)))
 }
 
-/// Returns whether the next part has a row older than `moment`. The first row decides, unless its timestamp is in the future.
+/// Returns whether a ledger chain has an entry written before `moment` (Unix milliseconds) among the 100,000 after `end`, its
+/// last archived entry. Only the first is checked, unless its timestamp is in the future.
 async fn has_older(store: &Store, chain: &str, end: i64, moment: i64) -> Result<bool, Error> {
     match chains::write_time(store, chain, end + 1).await? {
         Some(first) if first > clock::millis() => chains::has_row_before(store, chain, end, end + MAX_PART_ROWS, moment).await,
@@ -105,8 +110,9 @@ async fn has_older(store: &Store, chain: &str, end: i64, moment: i64) -> Result<
     }
 }
 
-/// Writes and registers the next part of a chain, and returns its row count. Returns `None` if the chain is broken or does
-/// not match a signed head. Its rows then stay as evidence.
+/// Verifies a ledger chain's entries after the archived `end` through `last`, writes them to a signed archive file, registers
+/// it, and returns their count. Returns `None` if the chain is broken or does not match a signed head. Its rows then stay as
+/// evidence.
 async fn next(
     store: &Store,
     key: &SigningKey,
@@ -158,7 +164,8 @@ async fn next(
     Ok(Some(part.rows()))
 }
 
-/// Logs a broken chain, unless the rows are missing because another process has just archived them.
+/// Logs that a ledger chain failed verification and returns `None`, so that it is not archived. Fails with a conflict instead
+/// if its archive has grown past `expected`, because another process has then just archived the missing rows.
 async fn broken(store: &Store, chain: &str, expected: &ArchiveEnd) -> Result<Option<i64>, Error> {
     if archive_end(store, chain).await?.last > expected.last {
         return Err(concurrent_archive_error(chain));
@@ -171,8 +178,8 @@ fn concurrent_archive_error(chain: &str) -> Error {
     Error::Conflict(format!("another process is archiving the chain `{chain}`"))
 }
 
-/// Writes a part's file and reads it back, checking that the archive is still mounted. Fails on any mismatch, so that no rows
-/// are deleted.
+/// Writes the file of a ledger archive part and reads it back, checking that the archive is still mounted. Fails on any
+/// mismatch, so that no rows are deleted. If a different file has its name, `part.file` gets a digest suffix.
 async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error> {
     // A share can be unmounted at any time, leaving a writable mount point. A file left there could later pass for the
     // newest.
@@ -195,7 +202,8 @@ async fn put(store: &Store, part: &mut Part, bytes: Vec<u8>) -> Result<(), Error
     if files.get(&part.file).await.map_err(to_error)? == bytes { Ok(()) } else { Err(part.changed()) }
 }
 
-/// Deletes archived rows from the database, a page at a time.
+/// Deletes a ledger chain's already archived rows, through the sequence number `last`, from the database, one page per
+/// transaction.
 async fn delete_archived(store: &Store, chain: &str, last: i64, cancel: &CancellationToken) -> Result<(), Error> {
     while last > 0 && !cancel.is_cancelled() {
         let mut rows = chains::rows_after(store, chain, 0, page::LINES).await?;

@@ -75,7 +75,8 @@ impl LedgerRow {
     }
 }
 
-/// Serializes a ledger row as a file line.
+/// Serializes a ledger row as one JSON line of an archive file. `signature` is the chain's signature at that row, which only a
+/// file's last line has.
 pub(super) fn text(line: &LedgerRow, signature: Option<&str>) -> io::Result<String> {
     let archive_line = ArchiveLine {
         chain: line.chain.as_str().into(),
@@ -112,7 +113,7 @@ impl Writer {
     }
 }
 
-/// Decompresses a file and returns the rows that match `wanted`.
+/// Decompresses a ledger archive file and returns the rows that match `wanted`.
 pub(super) fn read(bytes: &[u8], wanted: impl Fn(&LinePreview<'_>) -> bool) -> io::Result<Vec<LedgerRow>> {
     let (mut lines, mut text) = (Vec::new(), String::new());
     let mut file = BufReader::new(Decoder::new(bytes)?);

@@ -69,7 +69,8 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes old temporary files left by killed processes. Failures are ignored, because such files are harmless.
+/// Removes `.part` files older than an hour from an archive folder, which killed processes left behind. Failures are ignored,
+/// because such files are harmless.
 fn sweep(folder: &Path) {
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         let is_old =

@@ -33,7 +33,8 @@ pub(crate) struct PartIndex {
     marks: BTreeSet<(i64, String)>,
 }
 
-/// Hashes an event id into a bucket number and a six-digit mark.
+/// Hashes an event id for the ledger archive's index. Returns a number that selects the index bucket, and a mark: a fingerprint
+/// of six hex digits to store in it.
 fn mark(event: &str) -> (i64, String) {
     let hash = sha256(event.as_bytes());
     (i64::from(u32::from_be_bytes([0, hash[0], hash[1], hash[2]])), hex::encode(&hash[3..6]))
@@ -43,7 +44,8 @@ fn shelf_of(day: &str) -> String {
     format!("day {day}")
 }
 
-/// Returns the number of mark rows for a part with this many ledger rows.
+/// Returns how many index buckets of event id fingerprints an archive file with `lines` ledger rows gets: about one per 128
+/// rows.
 pub(super) fn mark_rows(lines: i64) -> i64 {
     lines / LINES + 1
 }
@@ -65,7 +67,8 @@ impl PartIndex {
         rows.into_iter().collect()
     }
 
-    /// Writes the index rows of a part. If the process dies before the part is registered, they are harmless.
+    /// Stores the search index (id prefixes, days and event id fingerprints) of the ledger archive file `part` in the database.
+    /// If the process dies before the part is registered, these rows are harmless.
     pub(super) async fn write(&self, store: &Store, part: &Part) -> Result<(), Error> {
         let shelves: Vec<&String> = self.shelves.iter().chain(&self.days).collect();
         for page in shelves.chunks(PAGE) {
@@ -74,7 +77,8 @@ impl PartIndex {
         archive::upsert_marks(store, part, &self.rows(part)).await
     }
 
-    /// Returns whether the database contains this complete index for the part.
+    /// Returns whether the database has every entry of this search index for the ledger archive file `part`. Days are checked
+    /// only if the part was indexed by day.
     pub async fn is_stored(&self, store: &Store, part: &Part) -> Result<bool, Error> {
         let has_shelves = archive::has_shelves(store, part, &self.shelves).await?;
         let lacks_days = is_dated(store, part).await? && !archive::has_shelves(store, part, &self.days).await?;
@@ -87,17 +91,19 @@ async fn is_dated(store: &Store, part: &Part) -> Result<bool, Error> {
     archive::has_shelves(store, part, &[DATED.to_owned()].into()).await
 }
 
-/// Returns whether a part is known to have no row for a reconciliation day.
+/// Returns whether the index proves that the archive file `part` has no ledger row for the reconciliation `day`. False if the
+/// part was not indexed by day.
 pub(crate) async fn lacks_day(store: &Store, part: &Part, day: &str) -> Result<bool, Error> {
     Ok(is_dated(store, part).await? && !archive::has_shelves(store, part, &[shelf_of(day)].into()).await?)
 }
 
-/// Returns the parts that may mention an id of any kind, oldest first.
+/// Returns the ledger archive files that may mention an event, occurrence or delivery `id`, judged by its first eight
+/// characters, oldest first.
 pub(super) async fn parts_by_prefix(store: &Store, id: &str) -> Result<Vec<Part>, Error> {
     archive::parts_on_shelf(store, id.get(..SHELF).unwrap_or_default()).await
 }
 
-/// Returns the parts that mention these events, with few false positives, oldest first.
+/// Returns the ledger archive files that have rows with these event ids, oldest first. The index may add a few false positives.
 pub(super) async fn parts_for_events(store: &Store, events: impl Iterator<Item = &str>) -> Result<Vec<Part>, Error> {
     let keys: Vec<EventKey<'_>> = events
         .filter_map(|event| {

@@ -26,7 +26,8 @@ pub const ARCHIVE_UNAVAILABLE: Code = Code::new(8105);
 /// The marker file with which an operator declares a directory to be the archive.
 const MARKER_FILE: &str = ".civilhub";
 
-/// Extends a time range to include `at`. Rows are not ordered by time, because a clock may have been wrong.
+/// Extends the range `times` (earliest, latest) to include the timestamp `at`, or starts one if it is `None`. Ledger rows are
+/// not ordered by time, because a clock may have been wrong.
 pub(super) fn widened(times: Option<(i64, i64)>, at: i64) -> (i64, i64) {
     times.map_or((at, at), |(since, until)| (since.min(at), until.max(at)))
 }
@@ -40,7 +41,7 @@ impl Part {
         Error::Incompatible(Box::new(unreadable_fault(&self.file, reason)))
     }
 
-    /// Reads all rows of the part, in order.
+    /// Reads all audit ledger rows from this archive part's file, in order. Fails if the file was modified.
     ///
     /// # Errors
     /// [`ARCHIVE_UNAVAILABLE`].
@@ -48,8 +49,8 @@ impl Part {
         self.pick(store, |_| true).await
     }
 
-    /// Reads the rows after `seq`, and returns whether the file was modified. Rows are skipped by position, because their
-    /// numbers may have been tampered with.
+    /// Reads this archive file's ledger rows after the sequence number `seq`. Returns them with a flag that is true if the file
+    /// no longer matches its stored digest. Rows are skipped by position, because their numbers may have been tampered with.
     pub(super) async fn lines_after(&self, store: &Store, seq: i64) -> Result<(Vec<LedgerRow>, bool), Error> {
         let skipped = usize::try_from(seq.saturating_sub(self.first - 1)).unwrap_or_default();
         let bytes = self.fetch(store).await?;
@@ -57,7 +58,8 @@ impl Part {
         Ok((self.read(bytes, |_| true).await?.into_iter().skip(skipped).collect(), is_changed))
     }
 
-    /// Reads the rows that match `wanted`. Fails if the file was modified, because the result would be wrong.
+    /// Reads the ledger rows that match `wanted` from this archive part's file. Fails if the file was modified, because the
+    /// result would be wrong.
     async fn pick(
         &self,
         store: &Store,
@@ -103,7 +105,8 @@ fn unreadable_fault(file: &str, reason: &str) -> Fault {
     fault.hint("restore the file from a backup, or check `retention.archive`")
 }
 
-/// Converts an I/O error from [`ArchiveStorage`]. A backend can give a more precise cause by wrapping a [`Fault`] in the error.
+/// Converts an I/O error on the ledger archive file `file` to a database error with an operator hint. An [`ArchiveStorage`]
+/// backend can give a more precise cause by wrapping a [`Fault`] in the I/O error.
 pub fn storage_error(file: &str, error: &std::io::Error) -> Error {
     let fault = match error.get_ref().and_then(|inner| inner.downcast_ref::<Fault>()) {
         Some(fault) => fault.clone(),
@@ -115,7 +118,7 @@ pub fn storage_error(file: &str, error: &std::io::Error) -> Error {
     Error::Incompatible(Box::new(fault))
 }
 
-/// Lists all parts, ordered by chain and first row.
+/// Lists all parts of the ledger archive (files that each hold a range of one chain's rows), ordered by chain and first row.
 ///
 /// # Errors
 /// The database failed, or a part's row in it is damaged.
@@ -124,8 +127,8 @@ pub async fn parts(store: &Store) -> Result<Vec<Part>, Error> {
     faults.into_iter().next().map_or(Ok(parts), |fault| Err(Error::Incompatible(Box::new(fault))))
 }
 
-/// Checks that this process can access the archive, by reading its newest file. An unmounted share looks empty, and files
-/// written there would be lost with the machine.
+/// Checks that this process can access the ledger archive, by reading its newest file or, for an empty archive on a share, its
+/// marker file. An unmounted share looks empty, and files written there would be lost with the machine.
 ///
 /// # Errors
 /// [`ARCHIVE_UNAVAILABLE`], or the database failed.
@@ -147,7 +150,7 @@ pub async fn check_reachable(store: &Store) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the archived rows of these events.
+/// Returns the audit ledger rows with these event IDs from the archive files.
 pub(super) async fn of_events(store: &Store, events: BTreeSet<String>) -> Result<Vec<LedgerRow>, Error> {
     let (mut lines, events) = (Vec::new(), Arc::new(events));
     for part in index::parts_for_events(store, events.iter().map(String::as_str)).await? {
@@ -157,7 +160,8 @@ pub(super) async fn of_events(store: &Store, events: BTreeSet<String>) -> Result
     Ok(lines)
 }
 
-/// Resolves an event, occurrence or delivery id to its event id, using the archive.
+/// Searches the ledger archive for an event, occurrence or delivery id, and returns the id of the event it belongs to, or
+/// `None` if no archived row mentions it.
 pub(super) async fn event_of(store: &Store, id: &str) -> Result<Option<String>, Error> {
     if !of_events(store, [id.to_owned()].into()).await?.is_empty() {
         return Ok(Some(id.to_owned()));

@@ -39,7 +39,8 @@ impl ReceivedRecord {
     }
 }
 
-/// Deletes the arrivals and receipts of records that were delivered before `before`. Returns the number of records.
+/// Deletes the per-record reconciliation rows (`arrival`) and delivery receipts of records that were delivered before `before`
+/// (Unix milliseconds) and whose ledger entries are archived. Returns the number of records purged.
 ///
 /// # Errors
 /// The database or the archive failed. Completed deletes remain, and the rest is done next time. An unreadable part holds
@@ -80,7 +81,8 @@ pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> R
     read_error.map_or(Ok(purged), Err)
 }
 
-/// Returns these records' receipts that are not older than `before`, with their times.
+/// Returns the deliveries of these records whose receipt is not older than `before`, as a map from delivery id to receipt time
+/// (Unix milliseconds).
 async fn recent_receipts(store: &Store, records: &[ReceivedRecord], before: i64) -> Result<BTreeMap<String, i64>, Error> {
     let deliveries: Vec<&str> = records.iter().flat_map(|record| &record.deliveries).map(DeliveryId::as_str).collect();
     Ok(receipts::times(store, &deliveries).await?.into_iter().filter(|(_, at)| *at >= before).collect())

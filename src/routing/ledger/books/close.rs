@@ -7,7 +7,7 @@ use super::{BalanceRow, BalanceRows};
 /// The number of active days within which a source may still count records that have already arrived.
 pub(super) const GRACE: u8 = 7;
 
-/// Records that arrived on a day on which their source had not counted them.
+/// Records that a router counted on a day on which their source had not. They can offset the source's counts on other days.
 #[derive(Default)]
 struct Credit {
     records: i64,
@@ -25,7 +25,8 @@ impl Credit {
     }
 }
 
-/// Computes the gaps of all days, given the number of records `waiting` for a router.
+/// Fills in the received, in-flight and gap (unaccounted records) columns of all reconciliation rows. Records that the source
+/// and the router counted on different days offset each other, and up to `waiting` records on the bus count as in flight.
 pub(super) fn close_all(lines: &mut BalanceRows, mut waiting: i64) {
     let (mut early, mut later) = (BTreeMap::<String, Credit>::new(), BTreeMap::<String, Credit>::new());
     for line in lines.values_mut() {
@@ -42,8 +43,9 @@ pub(super) fn close_all(lines: &mut BalanceRows, mut waiting: i64) {
     }
 }
 
-/// Computes a row's in-flight records and gap. `early` is the number of the system's records that arrived on earlier days
-/// without being counted by the source.
+/// Computes the received, in-flight and gap columns of one reconciliation row, and updates two running totals. `early` is the
+/// system's records that routers counted on earlier days but the source has not. `waiting` is the records on the bus not yet
+/// attributed to a day.
 fn close(line: &mut BalanceRow, early: &mut i64, waiting: &mut i64) {
     // A source that crashed between confirm and commit counts those records when it reads them again, perhaps on another day,
     // or never if it reads newer versions. Whatever arrived counts as received.
@@ -60,10 +62,11 @@ fn close(line: &mut BalanceRow, early: &mut i64, waiting: &mut i64) {
     line.gap = line.received - accounted;
 }
 
-/// Offsets records that a source counted on an earlier day than they arrived. This happens after a crash between confirm and
-/// commit if the clock was then set back over midnight.
+/// Reduces a reconciliation row's gap and losses by records that the source counted on this day but a router counted on a later
+/// one. This happens after a crash between confirm and commit if the clock was then set back over midnight.
 ///
-/// `later` is the number of uncounted arrivals on later days, and `uncounted` the number on all days.
+/// `later` is the number of routed records on later days that the source has not counted, and `uncounted` the number on all
+/// days. Both are updated.
 fn offset_later_arrivals(line: &mut BalanceRow, later: &mut i64, uncounted: &mut i64) {
     let counted = (line.gap.max(0) + line.lost).min(*later).min(*uncounted);
     let of_gap = line.gap.clamp(0, counted);

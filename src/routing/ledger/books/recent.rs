@@ -28,7 +28,8 @@ struct CachedDays {
 }
 
 impl RecentBooks {
-    /// Reconciles all days as if no records were waiting for a router, and refreshes the cache.
+    /// Returns the reconciliation of every source system and day, as if no records were waiting for a router, and refreshes the
+    /// cache of older days.
     pub async fn all(&self, store: &Store) -> Result<Vec<BalanceRow>, Error> {
         let lines = load_counts(store, "").await?;
         let relevant = relevant_rows(&lines);
@@ -37,12 +38,14 @@ impl RecentBooks {
         Ok(all)
     }
 
-    /// Reconciles the last days from current data, plus the cached older rows, which include all unsettled ones.
+    /// Returns the reconciliation of the most recent days from current data, plus the cached older days, which include all with
+    /// unfinished records. `waiting` is the number of records on the bus that no router has counted.
     pub async fn last(&self, store: &Store, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
         self.earlier().and_since(store, waiting).await
     }
 
-    /// Reconciles one day.
+    /// Returns the reconciliation of each source system on `date` (`yyyy-mm-dd`), using the cache only for a recent day.
+    /// `waiting` is the number of records on the bus that no router has counted.
     pub async fn day(&self, store: &Store, date: &str, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
         let earlier = self.earlier();
         if date < earlier.until.as_str() {
@@ -57,8 +60,9 @@ impl RecentBooks {
 }
 
 impl CachedDays {
-    /// Builds the cache. A day with a gap is never cached, however old, because its records may still be on the bus and would
-    /// later appear missing.
+    /// Builds the cache from the raw counts in `lines`, keeping only days before the last seven and before the first with a gap
+    /// in `all`, the full reconciliation. A day with a gap is never cached, because its records may still be on the bus and
+    /// would later appear missing.
     fn of(mut lines: BalanceRows, all: &[BalanceRow]) -> Self {
         let days: BTreeSet<&str> = all.iter().map(|line| line.date.as_str()).collect();
         // A publisher without an adapter may name any day, including a future one.
@@ -75,8 +79,8 @@ impl CachedDays {
     }
 }
 
-/// Selects the rows worth caching: unbalanced ones, those with open records, and enough balanced days after an unbalanced one
-/// for its credit to expire.
+/// Selects the reconciliation rows worth caching: days on which the source's and routers' counts differ, days with parked or
+/// in-flight records, and the seven active days after a difference, during which it can still be offset.
 fn relevant_rows(lines: &BalanceRows) -> BalanceRows {
     let mut balanced_days: BTreeMap<&str, u8> = BTreeMap::new();
     let mut relevant = BalanceRows::new();

@@ -63,7 +63,8 @@ async fn query_parts(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>
     Ok(checked::require_intact("ledger_part", read_part_rows(store, sql, args).await?)?.iter().map(Part::of).collect())
 }
 
-/// Lists the intact parts, ordered by chain and first row, with an error for each damaged row.
+/// Lists the ledger archive's parts (files that each hold a range of one chain), ordered by chain and first row. Parts whose
+/// database row is damaged are returned as errors instead.
 ///
 /// # Errors
 /// The database failed.
@@ -73,7 +74,8 @@ pub async fn parts_with_errors(store: &Store) -> Result<(Vec<Part>, Vec<Fault>),
     Ok((intact.iter().map(Part::of).collect(), damaged.iter().map(|row| row.fault("ledger_part")).collect()))
 }
 
-/// Returns the first part of a chain with rows after `seq`. Skips parts with damaged metadata, which [`parts_with_errors`] reports.
+/// Returns the first archive file of a ledger chain that has entries after the sequence number `seq`, or `None`. Skips files
+/// with damaged metadata, which [`parts_with_errors`] reports.
 pub(crate) async fn part_after(store: &Store, chain: &str, seq: i64) -> Result<Option<Part>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.last > $2 ORDER BY p.first");
     let args = [chain.into(), seq.into()];
@@ -85,14 +87,15 @@ pub(crate) async fn part_after(store: &Store, chain: &str, seq: i64) -> Result<O
     Ok(rows.iter().find(|row| row.is_intact).map(Part::of))
 }
 
-/// Returns the parts of a chain that have rows in the time range `[from, to)`.
+/// Returns the archive files of a ledger chain whose time span overlaps `[from, to)` (Unix milliseconds), in chain order.
 pub(crate) async fn parts_during(store: &Store, chain: &str, from: i64, to: i64) -> Result<Vec<Part>, Error> {
     let sql =
         format!("SELECT {COLUMNS} FROM ledger_part p WHERE p.chain = $1 AND p.until >= $2 AND p.since < $3 ORDER BY p.first");
     query_parts(store, &sql, &[chain.into(), from.into(), to.into()]).await
 }
 
-/// Returns the router parts that ended before `before` and may have records to purge by then, oldest first.
+/// Returns the archive files of the routers' ledger chains that ended before `before` (Unix milliseconds) and may name records
+/// whose receipts can be purged by then, oldest first.
 pub(crate) async fn parts_to_purge(store: &Store, before: i64) -> Result<Vec<Part>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM ledger_part p WHERE p.chain LIKE 'router.%' AND p.until < $1 AND p.awaited < $1 ORDER BY p.until"
@@ -100,7 +103,8 @@ pub(crate) async fn parts_to_purge(store: &Store, before: i64) -> Result<Vec<Par
     query_parts(store, &sql, &[before.into()]).await
 }
 
-/// Stores the time until which a part's remaining records cannot be purged.
+/// Stores, for a ledger archive file, the time `awaited` (Unix milliseconds) that the retention cutoff must pass before its
+/// remaining records' receipts can be purged. `i64::MAX` means that nothing is left to purge.
 pub(crate) async fn set_awaited(store: &Store, part: &Part, awaited: i64) -> Result<(), Error> {
     let sql = "UPDATE ledger_part SET awaited = $3 WHERE chain = $1 AND first = $2";
     store.write(sql, &[part.chain.as_str().into(), part.first.into(), awaited.into()]).await.map(|_| ())
@@ -112,7 +116,8 @@ pub(crate) struct ArchiveEnd {
     pub hash: String,
 }
 
-/// Returns the end of a chain's archived rows, or the start of the chain if it has none.
+/// Returns the sequence number and hash of a ledger chain's last archived entry, or 0 and the genesis hash if nothing is
+/// archived.
 pub(crate) async fn archive_end(store: &Store, chain: &str) -> Result<ArchiveEnd, Error> {
     let sql = "SELECT last, hash FROM ledger_part WHERE chain = $1 ORDER BY first DESC LIMIT 1";
     let rows = store.read(sql, &[chain.into()]).await?;
@@ -122,7 +127,8 @@ pub(crate) async fn archive_end(store: &Store, chain: &str) -> Result<ArchiveEnd
     ))
 }
 
-/// Registers a part. Returns false if the chain already has a part with the same first row.
+/// Registers a ledger archive file in the database. Returns false, and changes nothing, if the chain already has a file that
+/// starts at the same entry.
 pub(crate) async fn insert_part(store: &Store, part: &Part) -> Result<bool, Error> {
     let sql = "INSERT INTO ledger_part (chain, first, last, before, hash, since, until, file, bytes, digest, mark_rows) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11) ON CONFLICT DO NOTHING";
@@ -142,35 +148,37 @@ pub(crate) async fn insert_part(store: &Store, part: &Part) -> Result<bool, Erro
     Ok(store.write(sql, &args).await? == 1)
 }
 
-/// Indexes a part under these shelves, idempotently.
+/// Indexes the ledger archive file `part` under `shelves`, the search keys (id prefixes and days) that occur in it. Idempotent.
 pub(crate) async fn insert_shelves(store: &Store, part: &Part, shelves: &[&String]) -> Result<(), Error> {
     let sql = "INSERT INTO ledger_shelf (shelf, chain, first) SELECT value ->> 0, $2, CAST($3 AS BIGINT) FROM {rows} \
                    WHERE true ON CONFLICT DO NOTHING";
     store.write(sql, &[Arg::rows(shelves), part.chain.as_str().into(), part.first.into()]).await.map(drop)
 }
 
-/// Stores the `(bucket, marks)` rows of a part.
+/// Stores or replaces the event index of the ledger archive file `part`. Each of `marks` is a bucket number and the
+/// concatenated fingerprints of its event ids.
 pub(crate) async fn upsert_marks(store: &Store, part: &Part, marks: &[(i64, String)]) -> Result<(), Error> {
     let sql = "INSERT INTO ledger_mark (chain, last, place, marks) SELECT $2, CAST($3 AS BIGINT), CAST(value ->> 0 AS BIGINT), \
                    value ->> 1 FROM {rows} WHERE true ON CONFLICT (chain, last, place) DO UPDATE SET marks = excluded.marks";
     store.write(sql, &[Arg::rows(marks), part.chain.as_str().into(), part.last.into()]).await.map(drop)
 }
 
-/// Returns the intact `(bucket, marks)` rows of a part.
+/// Returns the stored event index of the ledger archive file `part`, as pairs of bucket number and concatenated event id
+/// fingerprints. Damaged rows are skipped.
 pub(crate) async fn marks(store: &Store, part: &Part) -> Result<BTreeSet<(i64, String)>, Error> {
     let sql = "SELECT place, marks FROM ledger_mark WHERE chain = $1 AND last = $2";
     let stored = checked::read(store, "nt", sql, &[part.chain.as_str().into(), part.last.into()]).await?;
     Ok(stored.iter().filter(|row| row.is_intact).map(|row| (row.int(0), row.text(1))).collect())
 }
 
-/// Returns whether a part is indexed under all of these shelves.
+/// Returns whether the ledger archive file `part` is indexed under all `shelves`, which are search keys: id prefixes and days.
 pub(crate) async fn has_shelves(store: &Store, part: &Part, shelves: &BTreeSet<String>) -> Result<bool, Error> {
     let sql = "SELECT 1 FROM {rows} WHERE NOT EXISTS (SELECT 1 FROM ledger_shelf s \
                WHERE s.shelf = value ->> 0 AND s.chain = $2 AND s.first = $3) LIMIT 1";
     Ok(store.read(sql, &[Arg::rows(shelves), part.chain.as_str().into(), part.first.into()]).await?.is_empty())
 }
 
-/// Returns the parts that are indexed under a shelf, oldest first.
+/// Returns the ledger archive files that are indexed under the search key `shelf` (an id prefix or a day), oldest first.
 pub(crate) async fn parts_on_shelf(store: &Store, shelf: &str) -> Result<Vec<Part>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM ledger_shelf s CROSS JOIN ledger_part p WHERE s.shelf = $1 AND p.chain = s.chain AND p.first = s.first \
@@ -187,7 +195,8 @@ pub(crate) struct EventKey<'a> {
     pub mark: String,
 }
 
-/// Returns the parts that have the shelf and the mark of any of these keys, oldest first.
+/// Returns the ledger archive files whose index has both the id prefix and the fingerprint of any of these event `keys`, oldest
+/// first. A file without fingerprints matches on the prefix alone.
 pub(crate) async fn parts_with_marks(store: &Store, keys: &[EventKey<'_>]) -> Result<Vec<Part>, Error> {
     let sql = format!(
         "SELECT DISTINCT {COLUMNS} FROM {{rows}} CROSS JOIN ledger_shelf s CROSS JOIN ledger_part p \
@@ -198,7 +207,7 @@ pub(crate) async fn parts_with_marks(store: &Store, keys: &[EventKey<'_>]) -> Re
     query_parts(store, &sql, &[Arg::rows(keys.iter().map(|key| (key.shelf, key.number, &key.mark)))]).await
 }
 
-/// Returns the size of all archived parts in bytes.
+/// Returns the total size of all ledger archive files in bytes.
 pub async fn archived_bytes(store: &Store) -> Result<i64, Error> {
     let sql = "SELECT COALESCE(CAST(SUM(bytes) AS BIGINT), 0) FROM ledger_part";
     Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))

@@ -16,7 +16,8 @@ use model::event::{Event, Occurrence};
 /// An event with the amounts to add to its open and parked delivery counters.
 pub type Change<'a, R = Value> = (&'a Event<R>, (i64, i64));
 
-/// Adds to the counters of open and parked deliveries. Call it once per transaction.
+/// Adds each change's `(open, parked)` amounts to its record's reconciliation counters of unfinished and dead-lettered
+/// deliveries. Call it once per transaction.
 ///
 /// The router publishes before it commits, so a record's row may not exist yet. It is then created here, and the router adds
 /// its own counts later.
@@ -54,8 +55,8 @@ pub enum Outcome {
     Superseded,
 }
 
-/// Counts routed records. It adds to existing counters instead of setting them, because a lane may already have counted its
-/// delivery.
+/// Stores each record's routing outcome and its number of open deliveries in the reconciliation table `arrival`. It adds to
+/// existing counters instead of setting them, because a delivery worker may already have counted its delivery.
 pub async fn count_routed(tx: &mut Tx, records: &[(&Event, Outcome)]) -> Result<(), Error> {
     let mut rows: Vec<_> = records
         .iter()
@@ -77,19 +78,22 @@ pub async fn count_routed(tx: &mut Tx, records: &[(&Event, Outcome)]) -> Result<
     tx.put(sql, [Arg::rows(rows)]).await
 }
 
-/// Returns whether a delivery of this occurrence was recorded before the router's own commit, which is still outstanding.
+/// Returns whether a delivery worker has counted a delivery of this `occurrence` (one appearance of a record at its source)
+/// while the router has not yet committed its own count.
 pub async fn is_early(store: &Store, occurrence: &str) -> Result<bool, Error> {
     let sql = "SELECT open FROM arrival WHERE occurrence = $1 AND state = 'early'";
     Ok(!store.read(sql, &[occurrence.into()]).await?.is_empty())
 }
 
-/// Returns whether an occurrence has been counted.
+/// Returns whether the routing outcome of this `occurrence` (one appearance of a record at its source) is already stored in the
+/// reconciliation table `arrival`.
 pub async fn is_counted(tx: &mut Tx, occurrence: &str) -> Result<bool, Error> {
     let sql = "SELECT occurrence FROM arrival WHERE occurrence = $1 AND state <> 'early'";
     Ok(!tx.read(sql, &[occurrence.into()]).await?.is_empty())
 }
 
-/// Links an event to these persons through the same source records as the event `like`.
+/// For each of `persons` (person keys) that the event `event_id` is indexed under, copies the list of source records behind
+/// that mention from the event `like`. Persons that `like` does not mention are unchanged.
 pub async fn copy_source_records(tx: &mut Tx, persons: &[impl db::Cells], event_id: &str, like: &str) -> Result<(), Error> {
     let sql = "UPDATE person_event SET records = COALESCE((SELECT w.records FROM person_event w \
                WHERE w.person_key = person_event.person_key AND w.event_id = $3), records) \
@@ -97,13 +101,15 @@ pub async fn copy_source_records(tx: &mut Tx, persons: &[impl db::Cells], event_
     tx.execute(sql, &[Arg::rows(persons), event_id.into(), like.into()]).await.map(drop)
 }
 
-/// Records that a pushed occurrence has been counted. Returns false if it already was.
+/// Notes that this `occurrence` of a record pushed by a source system is included in the source's reconciliation total, so that
+/// a repeated push is not counted twice. Returns false if it already was.
 pub async fn mark_push_counted(tx: &mut Tx, occurrence: &Occurrence) -> Result<bool, Error> {
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, $2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
     Ok(tx.execute(sql, &[json!([[occurrence]]).to_string().into(), model::clock::millis().into()]).await? > 0)
 }
 
-/// Counts events that the hub published itself, each with its number of receivers. They must be unique and sorted by occurrence.
+/// Adds events that the hub published itself to the reconciliation table `arrival` as dispatched, each with one open delivery
+/// per receiver (the `usize`). They must be unique and sorted by occurrence ID.
 pub(crate) async fn count_internal(tx: &mut Tx, events: &[(&Event, usize)]) -> Result<(), Error> {
     let rows: Value = events
         .iter()
@@ -115,7 +121,8 @@ pub(crate) async fn count_internal(tx: &mut Tx, events: &[(&Event, usize)]) -> R
     tx.execute(sql, &[(&rows).into()]).await.map(drop)
 }
 
-/// Counts events as rejected unless they are already counted. Returns the occurrences that were new.
+/// Adds events to the reconciliation table `arrival` as rejected, unless they already have a row there. Returns the occurrence
+/// IDs of the added events.
 pub async fn count_rejected(tx: &mut Tx, events: &[Event]) -> Result<Vec<String>, Error> {
     let mut rows: Vec<_> = events.iter().map(|event| (&event.occurrence, event.account(), &event.bookdate)).collect();
     rows.sort_unstable();
@@ -124,13 +131,15 @@ pub async fn count_rejected(tx: &mut Tx, events: &[Event]) -> Result<Vec<String>
     Ok(tx.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Adds `sign` times its number of dead letters to the parked counter of each occurrence.
+/// Adjusts each record's reconciliation counter of parked deliveries by `sign` (1 or -1) times its number in `dead_letters`, a
+/// map from occurrence ID to dead letter count.
 pub async fn add_parked(tx: &mut Tx, dead_letters: &BTreeMap<&str, i64>, sign: i64) -> Result<(), Error> {
     let sql = "UPDATE arrival SET parked = parked + $2 * CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE occurrence = value ->> 0";
     tx.execute(sql, &[Arg::rows(dead_letters), sign.into()]).await.map(drop)
 }
 
-/// Counts occurrences as rejected, and ends as many parked deliveries of each as it has discarded dead letters.
+/// Marks records as rejected in the reconciliation after their dead letters were discarded. `dead_letters` maps each occurrence
+/// ID to its number of discarded dead letters, which is subtracted from its open and parked deliveries if it has parked ones.
 pub async fn reject_discarded(tx: &mut Tx, dead_letters: &BTreeMap<&str, i64>) -> Result<(), Error> {
     let sql = "UPDATE arrival SET state = 'rejected', \
                     open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
@@ -139,19 +148,21 @@ pub async fn reject_discarded(tx: &mut Tx, dead_letters: &BTreeMap<&str, i64>) -
     tx.execute(sql, &[Arg::rows(dead_letters)]).await.map(drop)
 }
 
-/// Deletes the rows of these occurrences, whatever their state.
+/// Deletes the reconciliation rows (`arrival`) of these occurrence IDs (appearances of records at their source), whatever their
+/// state.
 pub async fn delete(tx: &mut Tx, occurrences: &[&str]) -> Result<(), Error> {
     let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
     tx.execute("DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", &[(&rows).into()]).await.map(drop)
 }
 
-/// Returns whether any of these occurrences has an open delivery.
+/// Returns whether any record with one of these occurrence IDs has an unfinished delivery, whether in flight or parked.
 pub(crate) async fn any_open(store: &Store, occurrences: Vec<&Occurrence>) -> Result<bool, Error> {
     let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND COALESCE(open > 0, FALSE)";
     Ok(!store.read(sql, &[Arg::rows(occurrences)]).await?.is_empty())
 }
 
-/// Returns the reconciliation day of an occurrence.
+/// Returns the day (`yyyy-mm-dd`) under which reconciliation counts this `occurrence` (one appearance of a record at its
+/// source), or `None` if it has no row.
 pub(crate) async fn bookdate(store: &Store, occurrence: &str) -> Result<Option<String>, Error> {
     let rows = checked::read(store, "t", "SELECT bookdate FROM arrival WHERE occurrence = $1", &[occurrence.into()]).await?;
     Ok(rows.first().map(|row| row.text(0)))
@@ -166,7 +177,9 @@ pub(crate) struct SettledRecord {
     pub outcome: String,
 }
 
-/// Deletes those of the occurrences that are settled and were counted on `last_day` or earlier.
+/// Deletes and returns the reconciliation rows of the `occurrences` (appearances of records) that were fully delivered,
+/// duplicate or superseded, and were counted on `last_day` or earlier. Rejected records and those with unfinished deliveries
+/// stay.
 pub(crate) async fn delete_settled(
     tx: &mut Tx,
     occurrences: Vec<&Occurrence>,
@@ -182,7 +195,8 @@ pub(crate) async fn delete_settled(
         .collect())
 }
 
-/// Deletes the marks that a source has counted these pushed occurrences.
+/// Deletes the `push_counted` rows of these occurrence IDs, so that a source system that pushes the same records again has them
+/// counted again.
 pub(crate) async fn delete_counted_pushes(tx: &mut Tx, occurrences: &BTreeSet<String>) -> Result<(), Error> {
     tx.put("DELETE FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", [Arg::rows(occurrences)]).await
 }
@@ -199,19 +213,21 @@ impl OutboxPage {
         self.0.push((occurrence, ordinal, encrypted));
     }
 
-    /// Saves the messages that the outbox lacks, in the caller's transaction.
+    /// Inserts this page's messages, in the caller's transaction, into the outbox from which unrouted records are republished.
+    /// `at` is their publish time in Unix milliseconds. Messages already there are skipped.
     pub async fn save_in(self, tx: &mut Tx, at: i64) -> Result<(), Error> {
         tx.execute(SAVE_TO_OUTBOX, &[self.0.into(), at.into()]).await.map(drop)
     }
 
-    /// Saves the messages that the outbox lacks, in a transaction of their own.
+    /// Inserts this page's messages, in a transaction of their own, into the outbox from which unrouted records are
+    /// republished. `at` is their publish time in Unix milliseconds. Messages already there are skipped.
     pub async fn save(self, store: &Store, at: i64) -> Result<(), Error> {
         store.write(SAVE_TO_OUTBOX, &[self.0.into(), at.into()]).await.map(drop)
     }
 }
 
-/// Links person keys to event IDs, and returns the event IDs of the new links. Rows are inserted in sorted order, so that two
-/// batches cannot deadlock.
+/// Indexes events under persons, given `(person key, event ID)` pairs, where a person key is the hub's ID of a person. Returns
+/// the event IDs of the pairs that were new. Rows are inserted in sorted order, so that two batches cannot deadlock.
 ///
 /// # Errors
 /// The database failed.
@@ -221,28 +237,32 @@ pub async fn link_new_person_events(tx: &mut Tx, links: &BTreeSet<(String, Strin
     Ok(tx.read(sql, &[Arg::rows(links)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Records in `push_counted` that occurrences are counted, each with its order key. Returns those that were not counted before.
+/// Notes in `push_counted` that these occurrence IDs of pushed records are included in their source's reconciliation total. The
+/// `i64` is the order key stored with each. Returns the IDs that were not noted before.
 pub async fn insert_counted(tx: &mut Tx, occurrences: &[(&Occurrence, i64)]) -> Result<Vec<String>, Error> {
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
            ON CONFLICT DO NOTHING RETURNING occurrence";
     Ok(tx.read(sql, &[Arg::rows(occurrences)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the counted occurrences among these whose order key is at least `min_order_key`, each with that key.
+/// Returns the occurrence IDs among `occurrences` that `push_counted` lists as already counted for their source, each with its
+/// stored order key. Those with an order key below `min_order_key` are left out.
 pub async fn counted_order_keys(store: &Store, occurrences: &[String], min_order_key: i64) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT occurrence, at FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND at >= $2";
     let rows = store.read(sql, &[Arg::rows(occurrences), min_order_key.into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Returns the occurrences among these that have an arrival, in any state.
+/// Returns the occurrence IDs (appearances of records at their source) among `occurrences` that have a row in the
+/// reconciliation table `arrival`, in any state.
 pub async fn with_arrival(store: &Store, occurrences: &[&str]) -> Result<Vec<String>, Error> {
     let sql = "SELECT occurrence FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
     let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
     Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Deletes the rejected arrivals among these occurrences, and returns the book date of each.
+/// Deletes the rows of these occurrence IDs from the reconciliation table `arrival` if their state is `rejected`. Returns the
+/// reconciliation day of each deleted row.
 pub async fn delete_rejected_arrivals(tx: &mut Tx, occurrences: &[&str]) -> Result<Vec<String>, Error> {
     let sql = "DELETE FROM arrival WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) \
            AND COALESCE(state = 'rejected', FALSE) RETURNING bookdate";
@@ -250,8 +270,8 @@ pub async fn delete_rejected_arrivals(tx: &mut Tx, occurrences: &[&str]) -> Resu
     Ok(tx.read(sql, &[(&rows).into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns whether the routers have recorded all these occurrences. A message that the broker dead-lettered counts as handled,
-/// although no router recorded it.
+/// Returns whether the routers have committed an outcome for all these `occurrences` (appearances of records at their source).
+/// A message that the broker dead-lettered counts as handled, although no router saw it.
 pub async fn are_all_routed(store: &Store, occurrences: &[Occurrence]) -> Result<bool, Error> {
     let sql = "SELECT value ->> 0 FROM {rows} LEFT JOIN arrival ON occurrence = value ->> 0 \
                     WHERE occurrence IS NULL OR state = 'early' AND parked = 0 LIMIT 1";
@@ -259,15 +279,17 @@ pub async fn are_all_routed(store: &Store, occurrences: &[Occurrence]) -> Result
     Ok(store.read(sql, &[(&rows).into()]).await?.is_empty())
 }
 
-/// Returns whether none of these occurrences has open deliveries. An occurrence without an arrival counts as settled, because
-/// dead letter replay and retention both delete arrivals.
+/// Returns whether none of these `occurrences` (appearances of records at their source) has a delivery in flight. Parked
+/// deliveries do not count. An occurrence without an `arrival` row counts as settled, because dead letter replay and retention
+/// both delete those rows.
 pub async fn are_all_settled(store: &Store, occurrences: &[Occurrence]) -> Result<bool, Error> {
     let sql = "SELECT value ->> 0 FROM {rows} CROSS JOIN arrival WHERE occurrence = value ->> 0 AND open > parked LIMIT 1";
     let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
     Ok(store.read(sql, &[(&rows).into()]).await?.is_empty())
 }
 
-/// Stores `(person key, event id)` pairs, using the keys that the receivers get.
+/// Indexes events under the persons they name, given `(person key, event id)` pairs with the hub's person IDs as sent to
+/// partners. Empty keys and existing pairs are skipped.
 pub async fn name_persons(tx: &mut Tx, mut named: BTreeSet<(&str, &str)>) -> Result<(), Error> {
     named.retain(|(person, _)| !person.is_empty());
     if named.is_empty() {
@@ -283,7 +305,7 @@ pub(crate) struct Mention {
     pub person_key: String,
 }
 
-/// Returns the events that name these person keys.
+/// Returns the events that currently refer to the persons with these keys (the hub's person IDs), each with the matching key.
 pub(crate) async fn mentions_of_persons(store: &Store, person_keys: &[String]) -> Result<Vec<Mention>, Error> {
     let sql =
         "SELECT e.event_id, e.person_key FROM {rows} JOIN person_event e ON e.person_key = value ->> 0 WHERE e.records <> ''";
@@ -291,14 +313,16 @@ pub(crate) async fn mentions_of_persons(store: &Store, person_keys: &[String]) -
     Ok(rows.iter().map(|row| Mention { event_id: row.text(0), person_key: row.text(1) }).collect())
 }
 
-/// Marks those `occurrences` as superseded that have no open delivery.
+/// Sets the reconciliation outcome of these `occurrences` (appearances of records at their source) to `superseded`, except for
+/// those with an unfinished delivery.
 pub async fn mark_superseded_if_closed(tx: &mut Tx, occurrences: &[&str]) -> Result<(), Error> {
     let sql = "UPDATE arrival SET state = 'superseded' WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND open = 0";
     let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
     tx.execute(sql, &[(&rows).into()]).await.map(drop)
 }
 
-/// Returns up to `limit` occurrences in the outbox after `after`, in order, that a router has counted.
+/// Returns up to `limit` occurrence IDs of outbox messages that a router has since processed and that need no republishing, in
+/// ID order after `after`.
 pub async fn routed_outbox_occurrences(store: &Store, after: &str, limit: i64) -> Result<Vec<String>, Error> {
     let sql = "SELECT u.occurrence FROM unrouted u WHERE u.occurrence > $1 \
                AND (SELECT a.state FROM arrival a WHERE a.occurrence = u.occurrence) <> 'early' ORDER BY u.occurrence LIMIT $2";
@@ -306,13 +330,14 @@ pub async fn routed_outbox_occurrences(store: &Store, after: &str, limit: i64) -
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns whether the outbox has a message that was last published before `before`.
+/// Returns whether the outbox of records awaiting routing has a message that was last published before `before` (Unix
+/// milliseconds).
 pub async fn outbox_has_before(store: &Store, before: i64) -> Result<bool, Error> {
     let sql = "SELECT at FROM unrouted WHERE at < $1 LIMIT 1";
     Ok(!store.read(sql, &[before.into()]).await?.is_empty())
 }
 
-/// Deletes messages from the outbox.
+/// Deletes the messages with these occurrence IDs from the outbox of records awaiting routing.
 pub async fn delete_from_outbox(store: &Store, occurrences: &[String]) -> Result<(), Error> {
     let sql = "DELETE FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
     if !occurrences.is_empty() {
@@ -321,14 +346,15 @@ pub async fn delete_from_outbox(store: &Store, occurrences: &[String]) -> Result
     Ok(())
 }
 
-/// Returns up to `limit` occurrences in the outbox that were last published before `before`, in their original order.
+/// Returns the occurrence IDs of up to `limit` messages in the outbox of records awaiting routing that were last published
+/// before `before` (Unix milliseconds), in their original order.
 pub async fn outbox_occurrences_before(store: &Store, before: i64, limit: i64) -> Result<Vec<String>, Error> {
     let sql = "SELECT occurrence FROM unrouted WHERE at < $1 ORDER BY place LIMIT $2";
     let rows = store.read(sql, &[before.into(), limit.into()]).await?;
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Records that messages in the outbox were published again at `at`.
+/// Sets the last publish time of the outbox messages with these occurrence IDs to `at` (Unix milliseconds).
 pub async fn mark_republished(store: &Store, occurrences: &[String], at: i64) -> Result<(), Error> {
     let sql = "UPDATE unrouted SET at = $2 WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
     store.write(sql, &[Arg::rows(occurrences), at.into()]).await.map(drop)
@@ -341,7 +367,7 @@ pub struct OutboxMessage {
     pub sealed: String,
 }
 
-/// Returns these messages of the outbox in their original order.
+/// Loads the encrypted messages with these occurrence IDs from the outbox of records awaiting routing, in their original order.
 pub async fn outbox_messages(store: &Store, occurrences: &[String]) -> Result<Vec<OutboxMessage>, Error> {
     let sql = "SELECT occurrence, sealed FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) ORDER BY place";
     let rows = store.read(sql, &[Arg::rows(occurrences)]).await?;
@@ -370,7 +396,8 @@ pub struct SentUnder<'a> {
     pub event: &'a str,
 }
 
-/// Files events under person keys, and replaces the marks of those that are already filed. The rows must be sorted.
+/// Indexes events under the persons they mention. For an existing pair of person and event, replaces its marks, which identify
+/// the source records behind the mention. `mentions` must be sorted.
 ///
 /// # Errors
 /// The database failed.
@@ -384,7 +411,8 @@ pub async fn upsert_mentions(tx: &mut Tx, mentions: &[MarkedMention<'_>]) -> Res
     tx.put(sql, [Arg::rows(mentions.iter().map(|mention| (mention.person, mention.event, &mention.marks)))]).await
 }
 
-/// Files events under keys without marks: each was sent under that key, but no longer refers to it. Existing rows stay.
+/// Stores that each event was once sent to partners under a person key (the hub's ID of a person) that it no longer refers to.
+/// Such a row lists no source records. Existing rows are unchanged.
 ///
 /// # Errors
 /// The database failed.
@@ -394,7 +422,8 @@ pub async fn record_sent_under(tx: &mut Tx, sent: &[SentUnder<'_>]) -> Result<()
     tx.put(sql, [Arg::rows(sent.iter().map(|one| (one.person, one.event)))]).await
 }
 
-/// Returns the events that are filed under the given person keys and still refer to them.
+/// Returns the events that still refer to the persons in `keys` (one hub person ID per row), each with the marks that identify
+/// the source records behind the mention.
 ///
 /// # Errors
 /// The database failed.
@@ -405,7 +434,8 @@ pub async fn events_of_persons(tx: &mut Tx, keys: Rows) -> Result<Vec<PersonEven
     Ok(rows.iter().map(|row| PersonEvent { person_key: row.text(0), event_id: row.text(1), marks: row.text(2) }).collect())
 }
 
-/// Returns the IDs of all events that were ever filed under a person key.
+/// Returns the IDs of all events that were ever indexed under the person `key` (the hub's ID of a person), including events
+/// that have since moved to another person.
 ///
 /// # Errors
 /// The database failed.
@@ -414,7 +444,8 @@ pub async fn event_ids_of(tx: &mut Tx, key: &str) -> Result<Vec<String>, Error> 
     Ok(tx.read(sql, &[key.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the events that hold a record of any of the persons. `person_keys` is a JSON array of one-element arrays.
+/// Returns the IDs of the events that currently refer to any of the persons. `person_keys` is a JSON array of one-element
+/// arrays, each with the hub's ID of a person.
 ///
 /// # Errors
 /// The database failed.

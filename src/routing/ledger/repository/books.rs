@@ -33,7 +33,8 @@ const SYSTEMS: &str = "WITH RECURSIVE \
         UNION ALL SELECT (SELECT MIN(system) FROM tally_past WHERE system > name) FROM past WHERE name IS NOT NULL) \
      SELECT name FROM present UNION SELECT name FROM past";
 
-/// Merges PostgreSQL's per-statement tally rows into one per key. SQLite keeps them merged itself.
+/// Compacts the counter tables for reconciliation and dead letters on PostgreSQL, where each statement inserts its own row,
+/// into one row per key. SQLite keeps them merged itself.
 ///
 /// Keys with a single row are not rewritten, because every process runs this once a minute and years of data have a hundred
 /// thousand rows.
@@ -56,7 +57,7 @@ pub async fn merge_tallies(store: &Store) -> Result<(), Error> {
     Ok(())
 }
 
-/// Every system of which a router has counted a record.
+/// Returns the name of every source system from which a router has ever counted a record.
 pub async fn systems(store: &Store) -> Result<Vec<String>, Error> {
     Ok(store.read(SYSTEMS, &[]).await?.iter().filter_map(|row| row.optional_text(0)).collect())
 }
@@ -78,7 +79,8 @@ pub(crate) struct SourceCount {
     pub rejected: i64,
 }
 
-/// Returns the sources' counts from `day` on.
+/// Returns, per source system and day from `day` (`yyyy-mm-dd`) on, how many records it published and how many rows its adapter
+/// rejected.
 pub(crate) async fn handed_over_since(store: &Store, day: &str) -> Result<Vec<DayCount<SourceCount>>, Error> {
     let rows =
         store.read("SELECT bookdate, system, records, refused FROM handed_over WHERE bookdate >= $1", &[day.into()]).await?;
@@ -109,18 +111,19 @@ impl Column {
     }
 }
 
-/// Returns the numbers of routed records by outcome, from `day` on.
+/// Returns the numbers of routed records per source system, day and outcome, from `day` (`yyyy-mm-dd`) on.
 pub(crate) async fn arrived_since(store: &Store, day: &str) -> Result<Vec<DayCount<(Column, i64)>>, Error> {
     Ok(day_counts(&tallied(store, ARRIVED, day).await?, |row| (Column::parse(row.str(2)), row.int(3))))
 }
 
-/// Returns the numbers of written-off records from `day` on.
+/// Returns, per source system and day from `day` (`yyyy-mm-dd`) on, how many records an operator has written off as lost.
 pub(crate) async fn written_off_since(store: &Store, day: &str) -> Result<Vec<DayCount<i64>>, Error> {
     let sql = "SELECT bookdate, system, records FROM written_off WHERE bookdate >= $1";
     Ok(day_counts(&store.read_if_exists("written_off", sql, &[day.into()]).await?, |row| row.int(2)))
 }
 
-/// Returns the numbers of rows that adapters rejected, from `day` on.
+/// Returns, per source system and day from `day` (`yyyy-mm-dd`) on, how many rows could not be decoded or mapped and have not
+/// been fixed since.
 pub(crate) async fn rejected_rows_since(store: &Store, day: &str) -> Result<Vec<DayCount<i64>>, Error> {
     Ok(day_counts(&tallied(store, REJECTED, day).await?, |row| row.int(2)))
 }
@@ -133,13 +136,15 @@ async fn tallied(store: &Store, [tally, count]: [&str; 2], day: &str) -> Result<
     }
 }
 
-/// Counts the records delivered on days before `before`, whose receipts are still in the database.
+/// Counts the fully delivered records whose reconciliation day is earlier than the day of `before` (Unix milliseconds), and
+/// whose receipts retention has not yet purged.
 pub async fn delivered_before(store: &Store, before: i64) -> Result<i64, Error> {
     let sql = "SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'delivered' AND bookdate < $1";
     Ok(store.read_if_exists("tally", sql, &[model::clock::day_of(before).into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns the first reconciliation day with a delivery in flight.
+/// Returns the earliest reconciliation day (`yyyy-mm-dd`) that has a record with a delivery in flight, or `None` if there is
+/// none.
 pub async fn first_open_day(store: &Store) -> Result<Option<String>, Error> {
     // A record parked for one receiver may still be in flight to another.
     let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what = 'open' GROUP BY bookdate HAVING SUM(records) > 0 \
@@ -148,14 +153,15 @@ pub async fn first_open_day(store: &Store) -> Result<Option<String>, Error> {
     Ok(store.read_if_exists("tally", sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
 }
 
-/// Adds published records and rejected rows to a system's day.
+/// Adds `records` published and `rejected` rows to the source system's reconciliation totals for `day`.
 pub(crate) async fn add_handed_over(tx: &mut Tx, system: &str, day: &str, records: i64, rejected: i64) -> Result<(), Error> {
     let sql = "INSERT INTO handed_over (system, bookdate, records, refused) VALUES ($1, $2, $3, $4) \
                ON CONFLICT (system, bookdate) DO UPDATE SET records = handed_over.records + excluded.records, refused = handed_over.refused + excluded.refused";
     tx.put(sql, [system.into(), day.into(), records.into(), rejected.into()]).await
 }
 
-/// Adds the purged records to the reconciliation totals, by day, system and outcome.
+/// Adds records whose per-record rows retention has just deleted to the permanent reconciliation totals. `counts` is keyed by
+/// `[day, source system, outcome]`.
 pub(crate) async fn add_purged(tx: &mut Tx, counts: &BTreeMap<[String; 3], i64>) -> Result<(), Error> {
     let sql = "INSERT INTO tally_past (bookdate, system, what, records) \
                SELECT value ->> 0, value ->> 1, value ->> 2, CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
@@ -163,20 +169,21 @@ pub(crate) async fn add_purged(tx: &mut Tx, counts: &BTreeMap<[String; 3], i64>)
     tx.put(sql, [Arg::rows(counts.iter().map(|([day, system, what], records)| (day, system, what, records)))]).await
 }
 
-/// Sets the number of written-off records of a system's day.
+/// Sets how many of a source system's records of `day` an operator has written off as lost.
 pub(crate) async fn set_written_off(tx: &mut Tx, system: &str, day: &str, records: i64) -> Result<(), Error> {
     let sql = "INSERT INTO written_off (system, bookdate, records) VALUES ($1, $2, $3) \
                ON CONFLICT (system, bookdate) DO UPDATE SET records = excluded.records";
     tx.execute(sql, &[system.into(), day.into(), records.into()]).await.map(drop)
 }
 
-/// Changes the number of written-off records of a system's day to `records`, if it is still `expected`.
+/// Changes the number of a source system's records of `day` that are written off as lost to `records`. Does nothing unless the
+/// stored number is still `expected`.
 pub(crate) async fn reduce_written_off(store: &Store, system: &str, day: &str, expected: i64, records: i64) -> Result<(), Error> {
     let sql = "UPDATE written_off SET records = $1 WHERE system = $2 AND bookdate = $3 AND records = $4";
     store.write(sql, &[records.into(), system.into(), day.into(), expected.into()]).await.map(drop)
 }
 
-/// Returns whether a reread of this system is open.
+/// Returns whether an unfinished request to read this source system's data again (a reread) exists.
 pub(crate) async fn has_open_reread(store: &Store, system: &str) -> Result<bool, Error> {
     Ok(!store.read("SELECT 1 FROM reread WHERE system = $1 AND state = 'open' LIMIT 1", &[system.into()]).await?.is_empty())
 }
@@ -194,7 +201,7 @@ pub async fn oldest_unsettled_day(store: &Store) -> Result<Option<String>, Error
     Ok(store.read(sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
 }
 
-/// Returns the latest day on which any source submitted records.
+/// Returns the latest reconciliation day (`yyyy-mm-dd`) on which any source system submitted records, or `None` if none has.
 ///
 /// # Errors
 /// The database failed.

@@ -41,30 +41,34 @@ async fn intact_rows(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Ledge
 pub(crate) struct NewRows(Rows);
 
 impl NewRows {
-    /// Adds a row. `columns` are its kind, event id, system, day, dataset and body.
+    /// Adds an audit ledger row with its sequence number and chain hash to the rows to insert. `columns` are its kind, event
+    /// id, source system, day, dataset and body.
     pub fn push(&mut self, seq: i64, columns: [&str; 6], hash: &str) {
         self.0.push((seq, <(_, _, _, _, _, _)>::from(columns), hash));
     }
 }
 
-/// Inserts rows into a chain, all with the write time `at`.
+/// Inserts rows into a hash chain of the audit ledger, all with the write time `at` (Unix milliseconds). The chain's head is
+/// not updated.
 pub(crate) async fn insert_rows(tx: &mut Tx, chain: &str, at: i64, rows: NewRows) -> Result<(), Error> {
     tx.put("INSERT INTO ledger (chain, seq, at, kind, event_id, system, bookdate, dataset, body, hash) \
              SELECT $2, CAST(value ->> 0 AS BIGINT), $3, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, value ->> 6, value ->> 7 \
              FROM {rows}", [rows.0.into(), chain.into(), at.into()]).await
 }
 
-/// Deletes the rows of a chain up to and including `seq`.
+/// Deletes the database rows of an audit ledger chain up to and including the sequence number `seq`.
 pub(crate) async fn delete_rows_through(tx: &mut Tx, chain: &str, seq: i64) -> Result<(), Error> {
     tx.put("DELETE FROM ledger WHERE chain = $1 AND seq <= $2", [chain.into(), seq.into()]).await
 }
 
-/// Locks a chain's head at once, until the transaction ends.
+/// Locks the head row of an audit ledger chain now, so that other writers of that chain wait until this transaction ends. Locks
+/// nothing if the chain has no head yet.
 pub async fn lock_chain(tx: &mut Tx, chain: &str) -> Result<(), Error> {
     tx.execute("UPDATE ledger_head SET seq = seq WHERE chain = $1", &[chain.into()]).await.map(drop)
 }
 
-/// Returns the unpacked rows of these events.
+/// Returns the audit ledger entries with these event ids that have a table row of their own. Entries that are compressed
+/// together in a pack, or archived, are not found.
 pub(crate) async fn rows_of_events(store: &Store, events: &BTreeSet<String>) -> Result<Vec<LedgerRow>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM ledger WHERE event_id IN (SELECT value ->> 0 FROM {{rows}})");
     // Packs and rows without an event have an empty event id.
@@ -72,8 +76,8 @@ pub(crate) async fn rows_of_events(store: &Store, events: &BTreeSet<String>) -> 
     intact_rows(store, &sql, &[ids]).await
 }
 
-/// Returns the next table row after `seq`, and the rows that end within `lines` entries of it. Packs are not expanded, and a
-/// damaged row becomes a placeholder.
+/// Returns a ledger chain's next table row after the sequence number `seq`, and the rows that end within `lines` entries of it.
+/// Packs (rows of many compressed entries) are not expanded, and a damaged row becomes a placeholder.
 pub(crate) async fn rows_after(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<LedgerRow>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM ledger WHERE chain = $1 AND seq > $2 \
@@ -86,7 +90,8 @@ pub(crate) async fn rows_after(store: &Store, chain: &str, seq: i64, lines: i64)
     Ok(rows.iter().map(line).collect())
 }
 
-/// Returns the table rows of about `lines` entries before `seq`, oldest first. Packs are not expanded.
+/// Returns the table rows that hold about `lines` entries of a ledger chain before the sequence number `seq`, oldest first.
+/// Packs (rows of many compressed entries) are not expanded.
 pub(crate) async fn rows_before(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<LedgerRow>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM ledger WHERE chain = $1 AND seq < $2 \
@@ -105,7 +110,7 @@ fn row_location(row: &CheckedRow) -> RowLocation {
     RowLocation { chain: row.text(0), seq: row.int(1) }
 }
 
-/// Returns the table rows at these locations.
+/// Returns the `ledger` table rows with these chain names and sequence numbers. Fails if one is damaged.
 pub(crate) async fn rows_at(store: &Store, locations: &[RowLocation]) -> Result<Vec<LedgerRow>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM {{rows}} CROSS JOIN ledger WHERE chain = value ->> 0 AND seq = CAST(value ->> 1 AS BIGINT)"
@@ -113,7 +118,7 @@ pub(crate) async fn rows_at(store: &Store, locations: &[RowLocation]) -> Result<
     intact_rows(store, &sql, &[Arg::rows(locations.iter().map(|location| (&location.chain, location.seq)))]).await
 }
 
-/// Lists the chains that have rows in the database, with or without a signed head.
+/// Lists the names of the audit ledger's hash chains that have rows in the database, with or without a signed head.
 ///
 /// # Errors
 /// The database failed.
@@ -122,7 +127,8 @@ pub async fn chains_with_rows(store: &Store) -> Result<Vec<String>, Error> {
     Ok(rows.iter().filter(|row| row.is_intact).map(|row| row.text(0)).collect())
 }
 
-/// Returns the first row of each `chain` value that is not text. Only SQLite can store such values.
+/// Finds damaged ledger rows whose `chain` column is not valid text, and returns the location of the first row for each such
+/// value. Only SQLite can store such values.
 pub(crate) async fn rows_with_damaged_chain(store: &Store) -> Result<Vec<RowLocation>, Error> {
     let sql = checked::distinct_values_sql(
         "ledger",
@@ -139,25 +145,29 @@ pub(crate) struct LastSeq {
     pub is_intact: bool,
 }
 
-/// Returns the highest sequence number of a chain.
+/// Returns the highest sequence number among a ledger chain's rows in the database, or 0 if it has none, and whether that value
+/// is undamaged.
 pub(crate) async fn last_seq(store: &Store, chain: &str) -> Result<Option<LastSeq>, Error> {
     let rows = checked::read(store, "n", "SELECT MAX(seq) FROM ledger WHERE chain = $1", &[chain.into()]).await?;
     Ok(rows.last().map(|row| LastSeq { seq: row.int(0), is_intact: row.is_intact }))
 }
 
-/// Returns the write time of entry `seq`, or of the next one in the database.
+/// Returns the write time (Unix milliseconds) of a ledger chain's entry `seq`, or of the next one in the database. Returns
+/// `None` if there is no such entry.
 pub(crate) async fn write_time(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
     let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq >= $2 ORDER BY seq LIMIT 1";
     Ok(checked::read(store, "n", sql, &[chain.into(), seq.into()]).await?.first().map(|row| row.int(0)))
 }
 
-/// Returns the write time of the first row after `seq`.
+/// Returns the write time (Unix milliseconds) of a ledger chain's first row after the sequence number `seq`, or `None` if there
+/// is none.
 pub(crate) async fn write_time_after(store: &Store, chain: &str, seq: i64) -> Result<Option<i64>, Error> {
     let sql = "SELECT at FROM ledger WHERE chain = $1 AND seq > $2 ORDER BY seq LIMIT 1";
     Ok(checked::read(store, "n", sql, &[chain.into(), seq.into()]).await?.first().map(|row| row.int(0)))
 }
 
-/// Returns the last sequence number in `(after, through]` that was written before `moment`, or 0 if there is none.
+/// Returns the highest sequence number in `(after, through]` among a ledger chain's rows written before `moment` (Unix
+/// milliseconds), or `Some(0)` if there is none.
 pub(crate) async fn last_seq_before(
     store: &Store,
     chain: &str,
@@ -169,21 +179,23 @@ pub(crate) async fn last_seq_before(
     Ok(store.read(sql, &[chain.into(), after.into(), through.into(), moment.into()]).await?.first().map(|row| row.int(0)))
 }
 
-/// Returns whether a row in `(after, through]` was written before `moment`.
+/// Returns whether a ledger chain has a row with a sequence number in `(after, through]` that was written before `moment` (Unix
+/// milliseconds).
 pub(crate) async fn has_row_before(store: &Store, chain: &str, after: i64, through: i64, moment: i64) -> Result<bool, Error> {
     let sql = "SELECT seq FROM ledger WHERE chain = $1 AND seq > $2 AND seq <= $3 AND at < $4 LIMIT 1";
     Ok(!store.read(sql, &[chain.into(), after.into(), through.into(), moment.into()]).await?.is_empty())
 }
 
-/// Returns the time before which all delivery chains are fully archived. Receipt reports for earlier days are built from the
-/// archive.
+/// Returns the time (Unix milliseconds) before which all delivery entries of the audit ledger are archived, or `i64::MAX` if
+/// none is left in the database. Receipt reports for earlier days are built from the archive.
 pub(crate) async fn archived_until(store: &Store) -> Result<i64, Error> {
     let sql = "SELECT (SELECT at FROM ledger l WHERE l.chain = h.chain ORDER BY l.chain, l.seq LIMIT 1) \
                FROM ledger_head h WHERE h.chain LIKE 'deliver.%'";
     Ok(store.read(sql, &[]).await?.iter().map(|row| row.int(0)).filter(|at| *at > 0).min().unwrap_or(i64::MAX))
 }
 
-/// Scans a chain for a `delivered` or `parked` row whose body contains `id`, and returns its event id.
+/// Scans a ledger chain for a `delivered` or `parked` row whose body contains the delivery or occurrence `id`. Returns that
+/// row's event id, or `None`.
 pub(crate) async fn event_of_delivery(store: &Store, chain: &str, id: &str) -> Result<Option<String>, Error> {
     let sql =
         "SELECT event_id FROM ledger WHERE chain = $1 AND kind IN ('delivered', 'parked') AND body LIKE '%' || $2 || '%' LIMIT 1";
@@ -214,20 +226,21 @@ async fn stored_heads(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Stor
     Ok(checked::read(store, "tntt", sql, args).await?.iter().map(stored).collect())
 }
 
-/// Returns the heads of all chains that have entries, ordered by chain.
+/// Returns the signed head (last sequence number and hash) of every ledger chain that has entries, ordered by chain name.
 pub(crate) async fn heads(store: &Store) -> Result<Vec<StoredHead>, Error> {
     stored_heads(store, "SELECT chain, seq, hash, signature FROM ledger_head WHERE seq > 0 ORDER BY chain", &[]).await
 }
 
-/// Returns the heads and checkpoints of all chains.
+/// Returns the signed head (last sequence number and hash) of every ledger chain, and all checkpoints, which are earlier signed
+/// heads.
 pub(crate) async fn heads_and_checkpoints(store: &Store) -> Result<Vec<StoredHead>, Error> {
     let sql =
         "SELECT chain, seq, hash, signature FROM ledger_head UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint";
     stored_heads(store, sql, &[]).await
 }
 
-/// Returns a chain's head, and its checkpoints from `from` up to the first at or after `last`. It is one statement, because a
-/// writer updates both.
+/// Returns a ledger chain's signed head, and its checkpoints (earlier signed heads) up to the first at or after the sequence
+/// number `last`. Any before `from` are left out. It is one statement, because a writer updates both.
 pub(crate) async fn heads_around(store: &Store, chain: &str, from: i64, last: i64) -> Result<Vec<StoredHead>, Error> {
     let sql = "SELECT chain, seq, hash, signature FROM ledger_head WHERE chain = $1 AND seq >= $2 \
      UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint WHERE chain = $1 AND seq >= $2 \
@@ -235,12 +248,13 @@ pub(crate) async fn heads_around(store: &Store, chain: &str, from: i64, last: i6
     stored_heads(store, sql, &[chain.into(), from.into(), last.into()]).await
 }
 
-/// Lists the chains that have a head.
+/// Lists the names of the audit ledger's hash chains that have a row in `ledger_head`.
 pub(crate) async fn chains_with_head(store: &Store) -> Result<Vec<String>, Error> {
     Ok(checked::read(store, "t", "SELECT chain FROM ledger_head", &[]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Lists the router and delivery chains, which hold nearly all rows. Chains of user decisions and views are never archived.
+/// Lists the names of the audit ledger chains that may be archived: the routing and delivery chains, which hold nearly all
+/// rows. Chains of user decisions and views are never archived.
 pub(crate) async fn archivable_chains(store: &Store) -> Result<Vec<String>, Error> {
     let sql = "SELECT chain FROM ledger_head WHERE chain LIKE 'router.%' OR chain LIKE 'deliver.%' ORDER BY chain";
     Ok(store.read(sql, &[]).await?.iter().map(|row| row.text(0)).collect())
@@ -252,7 +266,8 @@ pub(crate) struct ChainEnd {
     pub head: i64,
 }
 
-/// Reads both ends of a chain in one statement.
+/// Returns the sequence numbers of a ledger chain's last table row and of its signed head, each 0 if missing. One statement
+/// reads both, so that they are consistent.
 pub(crate) async fn chain_end(store: &Store, chain: &str) -> Result<Option<ChainEnd>, Error> {
     let sql = "SELECT (SELECT MAX(seq) FROM ledger WHERE chain = $1), (SELECT MAX(seq) FROM ledger_head WHERE chain = $1)";
     let rows = checked::read(store, "nn", sql, &[chain.into()]).await?;
@@ -270,20 +285,22 @@ fn writer_head(row: &Row) -> WriterHead {
     WriterHead { seq: row.int(0), hash: row.text(1), signature: row.text(2) }
 }
 
-/// Returns the head of a chain.
+/// Returns the last sequence number, hash and signature of an audit ledger chain, or `None` for a chain that was never written.
 pub(crate) async fn head(store: &Store, chain: &str) -> Result<Option<WriterHead>, Error> {
     let sql = "SELECT seq, hash, signature FROM ledger_head WHERE chain = $1";
     Ok(store.read(sql, &[chain.into()]).await?.first().map(writer_head))
 }
 
-/// Locks and returns the head of a chain. For a new chain it creates a placeholder, which the transaction must replace.
+/// Locks and returns the head (last sequence number, hash and signature) of an audit ledger chain. For a new chain it creates
+/// an unsigned placeholder, which the transaction must replace.
 pub(crate) async fn lock_or_create_head(tx: &mut Tx, chain: &str) -> Result<Option<WriterHead>, Error> {
     let sql = "INSERT INTO ledger_head (chain, seq, hash, signature) VALUES ($1, 0, $2, '') \
                ON CONFLICT (chain) DO UPDATE SET seq = ledger_head.seq RETURNING seq, hash, signature";
     Ok(tx.read(sql, &[chain.into(), GENESIS.into()]).await?.first().map(writer_head))
 }
 
-/// Replaces the head of a chain. The transaction fails with a conflict unless the stored head is at `old_seq`.
+/// Stores `head` as the new signed end of an audit ledger chain. The transaction fails with a conflict if the stored head is
+/// not at `old_seq`, because another writer has appended.
 pub(crate) async fn move_head(tx: &mut Tx, chain: &str, old_seq: i64, head: &WriterHead) -> Result<(), Error> {
     let args = [chain.into(), head.seq.into(), head.hash.as_str().into(), head.signature.as_str().into(), old_seq.into()];
     let sql = "INSERT INTO ledger_head (chain, seq, hash, signature) VALUES ($1, $2, $3, $4) \
@@ -292,13 +309,15 @@ pub(crate) async fn move_head(tx: &mut Tx, chain: &str, old_seq: i64, head: &Wri
     tx.put_one(sql, args, format!("ledger chain `{chain}` has another writer")).await
 }
 
-/// Stores a signed head as a checkpoint.
+/// Keeps a ledger chain's signed `head` as a checkpoint, against which verification checks the chain later. `at` is the write
+/// time in Unix milliseconds.
 pub(crate) async fn insert_checkpoint(tx: &mut Tx, chain: &str, head: WriterHead, at: i64) -> Result<(), Error> {
     let args = [chain.into(), head.seq.into(), head.hash.into(), at.into(), head.signature.into()];
     tx.put("INSERT INTO ledger_checkpoint (chain, seq, hash, at, signature) VALUES ($1, $2, $3, $4, $5)", args).await
 }
 
-/// Copies the stored head of a chain to a checkpoint, if it is still at `seq`.
+/// Copies a ledger chain's stored head, with its existing signature, to a checkpoint dated `at` (Unix milliseconds). Does
+/// nothing unless the head is still at the sequence number `seq`.
 pub(crate) async fn copy_head_to_checkpoint(tx: &mut Tx, chain: &str, seq: i64, at: i64) -> Result<(), Error> {
     // Lock the head, so that a key rotation has either re-signed it already or waits and then finds the checkpoint.
     tx.put("UPDATE ledger_head SET seq = seq WHERE chain = $1", [chain.into()]).await?;
@@ -318,25 +337,28 @@ fn stored_root(row: &CheckedRow) -> StoredRoot {
     StoredRoot { seq: row.int(0), json: row.text(1), is_intact: row.is_intact }
 }
 
-/// Returns all stored roots, oldest first.
+/// Returns all stored ledger roots (signed snapshots of the heads of all chains), oldest first.
 pub(crate) async fn roots(store: &Store) -> Result<Vec<StoredRoot>, Error> {
     let sql = "SELECT seq, root FROM ledger_root ORDER BY seq";
     Ok(checked::read_if_exists(store, "ledger_root", "nt", sql, &[]).await?.iter().map(stored_root).collect())
 }
 
-/// Returns the last stored root. Ignores damaged numbers, after which no further root could be stored.
+/// Returns the last stored ledger root (a signed snapshot of the heads of all chains), if any. Ignores rows whose number is
+/// implausibly large, after which no further root could be stored.
 pub(crate) async fn newest_root(store: &Store) -> Result<Option<StoredRoot>, Error> {
     let sql = "SELECT seq, root FROM ledger_root WHERE seq < $1 ORDER BY seq DESC LIMIT 1";
     Ok(checked::read(store, "nt", sql, &[MAX_NUMBER.into()]).await?.first().map(stored_root))
 }
 
-/// Stores a root, unless one with this number exists.
+/// Stores the JSON of a ledger root (a signed snapshot of the heads of all chains) under the number `seq`, unless that number
+/// is taken.
 pub(crate) async fn insert_root(store: &Store, seq: i64, json: String) -> Result<(), Error> {
     let sql = "INSERT INTO ledger_root (seq, root) VALUES ($1, $2) ON CONFLICT DO NOTHING";
     store.write(sql, &[seq.into(), json.into()]).await.map(drop)
 }
 
-/// Replaces a stored root, and returns the number of rows changed.
+/// Replaces the JSON of the ledger root (a signed snapshot of the heads of all chains) numbered `seq`. Returns 1, or 0 if there
+/// is no such root.
 pub(crate) async fn replace_root(store: &Store, seq: i64, json: String) -> Result<u64, Error> {
     store.write("UPDATE ledger_root SET root = $2 WHERE seq = $1", &[seq.into(), json.into()]).await
 }
@@ -348,14 +370,14 @@ fn pack_index_args(chain: &str, rows: &PackIndexRows) -> Option<[Arg; 2]> {
     (!rows.is_empty()).then(|| [Arg::rows(rows), chain.into()])
 }
 
-/// Inserts rows into the pack index.
+/// Inserts `rows` into the index that maps event ids to the packs (rows of many compressed entries) of a ledger chain.
 pub(crate) async fn insert_pack_index(tx: &mut Tx, chain: &str, rows: &PackIndexRows) -> Result<(), Error> {
     let Some(args) = pack_index_args(chain, rows) else { return Ok(()) };
     let sql = "INSERT INTO ledger_near (near, seq, chain, tails) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows}";
     tx.put(sql, args).await
 }
 
-/// Deletes rows from the pack index.
+/// Deletes `rows` from the index that maps event ids to the packs (rows of many compressed entries) of a ledger chain.
 pub(crate) async fn delete_pack_index(tx: &mut Tx, chain: &str, rows: &PackIndexRows) -> Result<(), Error> {
     let Some(args) = pack_index_args(chain, rows) else { return Ok(()) };
     let sql = "DELETE FROM ledger_near WHERE (near, seq, chain) IN \
@@ -363,7 +385,8 @@ pub(crate) async fn delete_pack_index(tx: &mut Tx, chain: &str, rows: &PackIndex
     tx.put(sql, args).await
 }
 
-/// Returns the packs that still exist but lack one of these index rows in the database.
+/// Returns the sequence numbers of a ledger chain's packs (rows of many compressed entries) that still exist, but for which one
+/// of the expected index `rows` is missing or different.
 pub(crate) async fn unindexed_packs(store: &Store, chain: &str, rows: &PackIndexRows) -> Result<Vec<i64>, Error> {
     let Some(args) = pack_index_args(chain, rows) else { return Ok(Vec::new()) };
     let sql = "SELECT seq FROM ledger WHERE chain = $2 AND seq IN (SELECT CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE NOT EXISTS \
@@ -372,7 +395,8 @@ pub(crate) async fn unindexed_packs(store: &Store, chain: &str, rows: &PackIndex
     Ok(store.read(sql, &args).await?.iter().map(|row| row.int(0)).collect())
 }
 
-/// Returns the packs that are indexed under any of these `(id prefix, id suffix)` pairs.
+/// Returns the locations of the packs (ledger rows of many compressed entries) that may contain an event, given `(prefix,
+/// suffix)` pairs of event ids.
 pub(crate) async fn find_packs(store: &Store, keys: &[(&str, &str)]) -> Result<Vec<RowLocation>, Error> {
     // `replace` is the only literal substring search that both databases have.
     let sql = "SELECT DISTINCT n.chain, n.seq FROM {rows} CROSS JOIN ledger_near n \
@@ -390,33 +414,34 @@ pub struct AgreementEntry {
     pub at: i64,
 }
 
-/// Returns the agreement changes in `chain`, the oldest first.
+/// Returns the audit ledger entries in `chain` that record an added, changed or removed sharing agreement, oldest first.
 pub async fn agreement_entries(store: &Store, chain: &str) -> Result<Vec<AgreementEntry>, Error> {
     let rows = store.read(AGREEMENT_ENTRIES, &[chain.into()]).await?;
     Ok(rows.iter().map(|row| AgreementEntry { body: row.text(0), at: row.int(1) }).collect())
 }
 
-/// Like [`agreement_entries`], inside a transaction.
+/// Returns the audit ledger entries in `chain` that record an added, changed or removed sharing agreement, oldest first, inside
+/// a transaction.
 pub async fn agreement_entries_in(tx: &mut Tx, chain: &str) -> Result<Vec<AgreementEntry>, Error> {
     let rows = tx.read(AGREEMENT_ENTRIES, &[chain.into()]).await?;
     Ok(rows.iter().map(|row| AgreementEntry { body: row.text(0), at: row.int(1) }).collect())
 }
 
-/// Returns the number of entries in all chains, including archived ones.
+/// Returns the total number of entries in all chains of the audit ledger, including archived entries.
 pub async fn total_entries(store: &Store) -> Result<i64, Error> {
     let sql = "SELECT CAST(COALESCE(SUM(seq), 0) AS BIGINT) FROM ledger_head";
     Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns the name and last sequence number of each chain that may contain routing entries. Those of delivery lanes and adapters
-/// contain none.
+/// Returns the name and last sequence number of each audit ledger chain that may contain routing entries. The `deliver.*` and
+/// `adapter.*` chains contain none.
 pub async fn routing_chain_heads(store: &Store) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT chain, seq FROM ledger_head WHERE chain NOT LIKE 'deliver.%' AND chain NOT LIKE 'adapter.%' ORDER BY chain";
     let rows = store.read(sql, &[]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Returns the JSON bodies of the manual decisions with this event ID, newest first.
+/// Returns the JSON bodies of the audit ledger's `decided` entries (decisions made by users) with this event ID, newest first.
 ///
 /// # Errors
 /// The database failed.
@@ -425,7 +450,8 @@ pub async fn decision_bodies(store: &Store, event_id: &str) -> Result<Vec<String
     Ok(store.read(sql, &[event_id.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the bodies of the access entries about `event_id` that were written after `since`.
+/// Returns the JSON bodies of the audit ledger's `seen` entries (a user viewed personal data) for `event_id` that were written
+/// after `since` (Unix milliseconds).
 ///
 /// # Errors
 /// The database failed.
@@ -435,7 +461,8 @@ pub async fn access_bodies_since(store: &Store, event_id: &str, since: i64) -> R
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Counts the unpacked entries about `event_id`.
+/// Counts the audit ledger entries with this `event_id` that have a table row of their own. Entries that are compressed
+/// together in a pack, or archived, are not counted.
 ///
 /// # Errors
 /// The database failed.
@@ -445,7 +472,7 @@ pub async fn count_entries_of_event(store: &Store, event_id: &str) -> Result<i64
     Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns the names of the routers' chains.
+/// Returns the names of the audit ledger chains that routers write (`router.*`).
 ///
 /// # Errors
 /// The database failed.
@@ -518,7 +545,7 @@ impl AuditQuery<'_> {
         self.officer_patterns.each_ref().map(|text| text.as_str().into())
     }
 
-    /// Counts the selected entries.
+    /// Counts the audit ledger entries that this query selects for the audit log page, up to `limit` per chain.
     ///
     /// # Errors
     /// The database failed.
@@ -528,7 +555,8 @@ impl AuditQuery<'_> {
         Ok(usize::try_from(count).unwrap_or_default())
     }
 
-    /// Loads a `range` of the selected entries, newest first.
+    /// Loads the audit ledger entries that this query selects, newest first. `range` gives the zero-based positions of the
+    /// page.
     ///
     /// # Errors
     /// The database failed.

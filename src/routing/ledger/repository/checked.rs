@@ -20,7 +20,8 @@ pub(super) struct CheckedRow {
 }
 
 impl CheckedRow {
-    /// Checks a row of the original query.
+    /// Wraps a result row, and marks it as damaged unless each column has the type that `kinds` gives it: `t` for text, or `n`
+    /// for an integer of plausible size.
     fn plain(row: Row, kinds: &'static str) -> Self {
         let is_intact = kinds.char_indices().all(|(column, kind)| match kind {
             't' => row.checked::<Option<&str>>(column).is_some(),
@@ -29,7 +30,8 @@ impl CheckedRow {
         Self { row, kinds, is_intact }
     }
 
-    /// Checks a row of the [`as_bytes`] query.
+    /// Wraps a result row of the [`as_bytes`] fallback query. Marks it as damaged if a column has another type than `kinds`
+    /// gives it (`t` text, `n` integer), invalid UTF-8, or an implausibly large number.
     fn of_bytes(row: Row, kinds: &'static str) -> Self {
         let is_intact = row.int(kinds.len()) == 1
             && kinds.char_indices().all(|(column, kind)| match kind {
@@ -39,13 +41,13 @@ impl CheckedRow {
         Self { row, kinds, is_intact }
     }
 
-    /// Empty when NULL.
+    /// Returns a column as text, replacing invalid UTF-8. Empty for NULL or an unreadable value.
     pub fn text(&self, column: usize) -> String {
         let of_bytes = || String::from_utf8_lossy(self.row.checked::<&[u8]>(column).unwrap_or_default()).into_owned();
         self.row.checked::<String>(column).unwrap_or_else(of_bytes)
     }
 
-    /// 0 when NULL.
+    /// Returns a column as an integer, clamped to ±2^50. It is 0 for NULL or an unreadable value.
     pub fn int(&self, column: usize) -> i64 {
         self.row.checked::<i64>(column).unwrap_or_default().clamp(-MAX_NUMBER, MAX_NUMBER)
     }
@@ -62,13 +64,15 @@ fn is_number(row: &Row, column: usize) -> bool {
     row.checked::<Option<i64>>(column).is_some_and(|number| (-MAX_NUMBER..=MAX_NUMBER).contains(&number.unwrap_or_default()))
 }
 
-/// Like [`Store::read`], but flags damaged rows instead of failing.
+/// Runs a query like [`Store::read`], but flags rows with damaged values instead of failing. `kinds` has one character per
+/// column: `t` for text and `n` for an integer.
 pub(super) async fn read(store: &Store, kinds: &'static str, sql: &str, args: &[Arg]) -> Result<Vec<CheckedRow>, Error> {
     let result = Box::pin(store.read(sql, args)).await;
     Box::pin(check_rows(result, store, kinds, sql, args)).await
 }
 
-/// Like [`Store::read_if_exists`], but flags damaged rows instead of failing.
+/// Runs a query and flags rows with damaged values instead of failing. Returns no rows if `table` does not exist. `kinds` has
+/// one character per column: `t` for text and `n` for an integer.
 pub(super) async fn read_if_exists(
     store: &Store,
     table: &str,

@@ -19,20 +19,22 @@ pub struct Receipt {
     pub ack: String,
 }
 
-/// Returns a receiver's receipts in a time range, unsorted.
+/// Returns the delivery receipts of the partner `subscription` in the range `time` (Unix milliseconds), unsorted, from the
+/// database only.
 pub(crate) async fn during(store: &Store, subscription: &str, time: &Range<i64>) -> Result<Vec<Receipt>, Error> {
     let sql = "SELECT at, delivery_id, receipt FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3";
     let rows = store.read(sql, &[subscription.into(), time.start.into(), time.end.into()]).await?;
     Ok(rows.into_iter().map(|row| Receipt { at: row.int(0), delivery: row.text(1), ack: row.text(2) }).collect())
 }
 
-/// Returns whether a receiver has a receipt in `[from, to)`.
+/// Returns whether the database has a delivery receipt of the partner `subscription` in `[from, to)` (Unix milliseconds).
 pub(crate) async fn any_during(store: &Store, subscription: &str, from: i64, to: i64) -> Result<bool, Error> {
     let sql = "SELECT at FROM receipt WHERE subscription = $1 AND at >= $2 AND at < $3 ORDER BY at LIMIT 1";
     Ok(!store.read(sql, &[subscription.into(), from.into(), to.into()]).await?.is_empty())
 }
 
-/// Inserts a receiver's receipts, given as delivery IDs with their acknowledgements.
+/// Inserts delivery receipts of the partner `subscription`, dated `at` (Unix milliseconds). Each is a delivery ID with the
+/// partner's acknowledgement, such as an HTTP status, if any.
 pub async fn insert<'a>(
     tx: &mut Tx,
     subscription: &str,
@@ -43,20 +45,22 @@ pub async fn insert<'a>(
     tx.put(sql, [Arg::rows(receipts), subscription.into(), at.into()]).await
 }
 
-/// Returns the partner that a delivery's receipt belongs to.
+/// Returns the partner that accepted the delivery with this ID, or `None` if the database has no receipt for it.
 pub async fn receipt_subscription(store: &Store, delivery_id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT subscription FROM receipt WHERE delivery_id = $1";
     Ok(store.read(sql, &[delivery_id.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Returns the time and the receipt of each of these deliveries that has one.
+/// Maps each delivery ID in `deliveries` that has a receipt to the receipt's time (Unix milliseconds) and the partner's
+/// acknowledgement.
 pub async fn of_deliveries(store: &Store, deliveries: &[String]) -> Result<BTreeMap<String, (i64, String)>, Error> {
     let rows: Value = deliveries.iter().map(|id| json!({ "d": id })).collect();
     let sql = "SELECT r.delivery_id, r.at, r.receipt FROM {rows} JOIN receipt r ON r.delivery_id = value ->> 'd'";
     Ok(store.read(sql, &[(&rows).into()]).await?.iter().map(|row| (row.text(0), (row.int(1), row.text(2)))).collect())
 }
 
-/// Returns the time of the last of a receiver's first few thousand receipts in `[from, to)`.
+/// Returns the time (Unix milliseconds) of the last of a partner's first 5,000 delivery receipts in `[from, to)`, or `None` if
+/// it has none in that range.
 pub(crate) async fn last_time_of_slice(store: &Store, subscription: &str, from: i64, to: i64) -> Result<Option<i64>, Error> {
     let sql = "SELECT CAST(MAX(at) AS TEXT) FROM (SELECT at FROM receipt WHERE subscription = $1 AND at < $2 \
                    AND at > CAST($3 AS BIGINT) ORDER BY at LIMIT $4) AS slice";
@@ -65,7 +69,7 @@ pub(crate) async fn last_time_of_slice(store: &Store, subscription: &str, from: 
     Ok(slices.read().await?.and_then(|row| row.str(0).parse::<i64>().ok()))
 }
 
-/// Returns the id and receipt time of each of these deliveries that has a receipt.
+/// Returns (delivery id, receipt time in Unix milliseconds) for each of these deliveries that has a receipt.
 pub async fn times(store: &Store, deliveries: &[&str]) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT delivery_id, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})";
     Ok(store.read(sql, &[Arg::rows(deliveries)]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
@@ -78,7 +82,7 @@ pub(crate) struct CompletedDelivery {
     pub at: i64,
 }
 
-/// Returns any one of these deliveries that has a receipt.
+/// Returns the id, partner and receipt time of any one of these delivery ids that has a receipt, or `None` if none has.
 pub(crate) async fn any_completed(store: &Store, deliveries: &[String]) -> Result<Option<CompletedDelivery>, Error> {
     let sql = "SELECT delivery_id, subscription, at FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) LIMIT 1";
     let rows = checked::require_intact("receipt", checked::read(store, "ttn", sql, &[Arg::rows(deliveries)]).await?)?;
@@ -103,26 +107,28 @@ pub(crate) async fn delete(tx: &mut Tx, deliveries: Vec<&DeliveryId>) -> Result<
     tx.put("DELETE FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})", [Arg::rows(deliveries)]).await
 }
 
-/// Inserts a change to each receiver's number of outstanding deliveries.
+/// Adds the signed amounts in `sums`, by partner, to the counts of deliveries that are dispatched but not finished. Each is
+/// inserted as a new row, and a partner's count is the sum of its rows.
 pub(crate) async fn add_outstanding(tx: &mut Tx, sums: &BTreeMap<&str, i64>) -> Result<(), Error> {
     let rows: Value = sums.iter().map(|(subscription, messages)| json!([subscription, messages])).collect();
     let sql = "INSERT INTO owed (subscription, messages) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows}";
     tx.put(sql, [(&rows).into()]).await
 }
 
-/// Deletes all changes to the outstanding deliveries, and returns them with their receivers.
+/// Deletes all rows of the partners' counts of unfinished deliveries, and returns each as (partner, signed amount), so that the
+/// caller can store their sums.
 pub(crate) async fn take_outstanding(tx: &mut Tx) -> Result<Vec<(String, i64)>, Error> {
     let rows = tx.read("DELETE FROM owed RETURNING subscription, messages", &[]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Deletes the negative outstanding counts of these receivers.
+/// Deletes the rows with negative amounts from these partners' counts of unfinished deliveries.
 pub(crate) async fn delete_negative_outstanding(tx: &mut Tx, receivers: &[&String]) -> Result<(), Error> {
     let sql = "DELETE FROM owed WHERE messages < 0 AND subscription IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[Arg::rows(receivers)]).await.map(drop)
 }
 
-/// Returns the receivers with outstanding deliveries.
+/// Returns the partners that have deliveries which were dispatched but are not yet finished.
 ///
 /// # Errors
 /// The database failed.
@@ -131,8 +137,8 @@ pub async fn receivers_with_outstanding(store: &Store) -> Result<Vec<String>, Er
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns whether there are more open records than outstanding deliveries, which means that some date from data format
-/// 1, which did not count them.
+/// Returns whether reconciliation shows more records in flight than the partners' counts of unfinished deliveries add up to.
+/// Some then date from database format 1, which kept no such counts.
 ///
 /// # Errors
 /// The database failed.
@@ -172,7 +178,7 @@ pub(crate) async fn dead_letters_of_event(store: &Store, event: &str) -> Result<
     Ok(rows.iter().map(dead_letter).collect())
 }
 
-/// Returns the event id of the dead letter with this id or occurrence.
+/// Returns the event id of a dead letter whose own id or occurrence ID is `id`, or `None` if there is none.
 pub(crate) async fn event_of_dead_letter(store: &Store, id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT event_id FROM dead WHERE id = $1 UNION SELECT event_id FROM dead WHERE occurrence = $1 LIMIT 1";
     let rows = checked::require_intact("dead", checked::read(store, "t", sql, &[id.into()]).await?)?;
@@ -196,7 +202,7 @@ pub(crate) async fn dead_deliveries(store: &Store) -> Result<Vec<DeadDelivery>, 
         .collect())
 }
 
-/// Returns the receivers with outstanding deliveries, each with their number.
+/// Returns, by partner, the number of deliveries that were dispatched but are not yet finished. Partners with none are omitted.
 pub async fn outstanding_by_receiver(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
     let sql = "SELECT subscription, CAST(SUM(messages) AS BIGINT) FROM owed GROUP BY subscription HAVING SUM(messages) > 0";
     let rows = store.read(sql, &[]).await?;

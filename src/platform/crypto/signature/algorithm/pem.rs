@@ -7,7 +7,7 @@ use secrecy::SecretString;
 use super::{Algorithm, BAD_KEY};
 use errors::Fault;
 
-/// Whether a text holds a secret key, in whatever form.
+/// Returns whether `text` contains a secret key, either as PEM or in the form `<algorithm>-secret:<base64>`.
 pub(super) fn is_secret(text: &str) -> bool {
     text.contains("PRIVATE KEY-----")
         || Algorithm::ALL.iter().any(|algorithm| text.contains(&format!("{}-secret:", algorithm.as_str())))

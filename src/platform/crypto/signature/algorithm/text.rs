@@ -11,7 +11,8 @@ use secrecy::{ExposeSecret, SecretString};
 use super::{Algorithm, BAD_KEY, Sign, Verify, invalid_key, pem, public_of, secret_of};
 use errors::Fault;
 
-/// Reads a public key.
+/// Parses a public key from `<algorithm>:<base64>` or a PEM `PUBLIC KEY` block. Rejects secret keys and certificates with a
+/// specific hint.
 pub fn public(text: &str) -> Result<Box<dyn Verify>, Fault> {
     let text = text.trim();
     if pem::is_secret(text) {
@@ -58,7 +59,7 @@ fn from_der(der: &[u8]) -> Option<Box<dyn Verify>> {
     })
 }
 
-/// Reads a secret key.
+/// Parses a secret signing key from `<algorithm>-secret:<base64>` or an unencrypted PEM file.
 pub fn secret(text: &SecretString) -> Result<Box<dyn Sign>, Fault> {
     let (algorithm, bytes) = parts(text)?;
     secret_of(algorithm, &bytes).ok_or_else(invalid_key)
