@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::{
     Console, NOT_FOUND, PERSONAL_SEARCH,
-    form::{X_LOOKALIKES, normalize_input},
-    session::Viewer,
+    typed_input::{X_LOOKALIKES, normalize_input},
+    viewer::Viewer,
 };
 use db::Store;
 use errors::Fault;

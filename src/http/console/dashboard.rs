@@ -10,7 +10,7 @@ use super::{
     Console,
     pickup_status::{self, PickupStatus},
     repository::approvals,
-    session::{PendingCounts, Viewer},
+    viewer::{PendingCounts, Viewer},
 };
 use adapter::repository::polling::{self, LatestPoll};
 use db::Store;

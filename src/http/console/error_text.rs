@@ -1,7 +1,7 @@
 //! Describes errors for console users in Chinese: what is wrong, where, and who must act. The original error messages are in
 //! English and written for engineers.
 
-use super::{i18n::Lang, pages::field_name};
+use super::{i18n::Lang, record_fields::field_name};
 use api::v1::chinese;
 use errors::{Code, Fault};
 use model::schema::DatasetSchema;

@@ -10,19 +10,8 @@ use axum::{
 };
 use subtle::ConstantTimeEq;
 
-use super::{Console, FOREIGN_FORM, NO_REASON, session::Viewer, view};
+use super::{Console, FOREIGN_FORM, NO_REASON, typed_input::normalize_input, view, viewer::Viewer};
 use errors::Fault;
-use model::china::text::{half_width, visible_text};
-
-/// Normalizes a typed number or name. Converts full-width characters from Chinese keyboards, and removes whitespace and
-/// invisible characters from pasted text.
-pub(super) fn normalize_input(text: &str) -> String {
-    visible_text(text).chars().filter(|c| !c.is_whitespace()).map(half_width).collect()
-}
-
-/// Look-alikes that users type for the final `X` of an ID number: the multiplication sign, Roman ten, and Cyrillic and Greek
-/// letters.
-pub(super) const X_LOOKALIKES: [char; 7] = ['×', 'Ⅹ', 'ⅹ', 'Х', 'х', 'Χ', 'χ'];
 
 /// The parsed fields of a form or a query string.
 #[derive(Debug, Default)]
@@ -118,14 +107,5 @@ mod tests {
         let with = |value: &'static str| HeaderMap::from_iter([("sec-fetch-site".parse().unwrap(), value.parse().unwrap())]);
         assert!(is_same_origin(&HeaderMap::new()) && is_same_origin(&with("same-origin")) && is_same_origin(&with("none")));
         assert!(!is_same_origin(&with("cross-site")) && !is_same_origin(&with("same-site")));
-    }
-
-    #[test]
-    fn normalizes_typed_and_pasted_input() {
-        for text in ["UD20260901", "ＵＤ２０２６\u{3000}０９０１", "UD2026\u{a0}0901\u{200b}", "\u{202d}UD2026\u{ad}0901\u{202c}"]
-        {
-            assert_eq!(normalize_input(text), "UD20260901");
-        }
-        assert_eq!(normalize_input("ｌｉ．ｗｅｉ"), "li.wei");
     }
 }

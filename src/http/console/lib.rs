@@ -7,7 +7,6 @@
 mod access;
 pub mod account;
 mod assign_division;
-mod charts;
 mod dashboard;
 mod error_text;
 mod export;
@@ -24,13 +23,17 @@ mod parts;
 mod password;
 mod pickup_status;
 mod provisioning;
+mod record_fields;
 mod repository;
 mod search;
 mod session;
+mod table_params;
 mod tables;
 mod totp;
+mod typed_input;
 mod verdict;
 mod view;
+mod viewer;
 
 use std::{
     collections::BTreeMap,

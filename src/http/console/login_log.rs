@@ -41,10 +41,10 @@ pub(super) async fn record_session(store: &Store, keys: &Keys, name: &str, outco
 /// Writes a rejected login to the audit log. `name` must be an existing account's name or empty, because other input in the
 /// name field is often a password.
 pub(super) async fn record_rejection(store: &Store, keys: &Keys, name: &str, outcome: &str) -> Result<(), Fault> {
-    record_rejection_on(store, keys, clock::iso_date(clock::today()), (name, outcome)).await.map_err(|error| error.fault())
+    record_rejection_on(store, keys, clock::iso_date(clock::today()), name, outcome).await.map_err(|error| error.fault())
 }
 
-async fn record_rejection_on(store: &Store, keys: &Keys, day: String, (name, outcome): (&str, &str)) -> Result<(), db::Error> {
+async fn record_rejection_on(store: &Store, keys: &Keys, day: String, name: &str, outcome: &str) -> Result<(), db::Error> {
     let id = format!("refused {day} {name}");
     let count = ledger::repository::chains::count_entries_of_event(store, &id).await?;
     if count >= MAX_REJECTIONS_PER_DAY {
@@ -77,10 +77,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let (store, keys) = (Store::scratch(dir.path()).await.unwrap(), Keys::dry_run());
         for _ in 0..=MAX_REJECTIONS_PER_DAY {
-            record_rejection_on(&store, &keys, "2017-07-03".to_owned(), ("", UNKNOWN)).await.unwrap();
+            record_rejection_on(&store, &keys, "2017-07-03".to_owned(), "", UNKNOWN).await.unwrap();
         }
-        record_rejection_on(&store, &keys, "2017-07-03".to_owned(), ("li.wei", WRONG)).await.unwrap();
-        record_rejection_on(&store, &keys, "2017-07-04".to_owned(), ("", UNKNOWN)).await.unwrap();
+        record_rejection_on(&store, &keys, "2017-07-03".to_owned(), "li.wei", WRONG).await.unwrap();
+        record_rejection_on(&store, &keys, "2017-07-04".to_owned(), "", UNKNOWN).await.unwrap();
         let rows = store.read("SELECT body FROM ledger ORDER BY seq", &[]).await.unwrap();
         assert_eq!((rows.len(), rows.iter().position(|row| row.str(0).contains("last"))), (22, Some(19)));
     }

@@ -9,9 +9,9 @@ use std::{
 use super::{
     Console,
     access::{refuse_personal, shown_key},
-    form::normalize_input,
     pickup_status,
-    session::Viewer,
+    typed_input::normalize_input,
+    viewer::Viewer,
 };
 use adapter::spec::AdapterSpec;
 use community::partners::PLATFORM;

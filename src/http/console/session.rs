@@ -12,129 +12,25 @@ use sha2::{Digest, Sha256};
 
 pub(super) use super::repository::accounts::end_provider_sessions;
 use super::{
-    Console, FORBIDDEN,
+    Console,
     guard::cookie,
-    i18n::Lang,
     repository::accounts::{self, NewSession, Session},
-    tables::TableParams,
+    table_params::TableParams,
     view,
+    viewer::{PASSWORD, Viewer},
 };
-use auth::{
-    oidc::random_token,
-    role::{Permission, Role},
-};
+use auth::oidc::random_token;
 use db::{Error, Store};
-use errors::Fault;
 use model::clock;
 
-/// Names of the session cookie and the language cookie.
+/// Name of the session cookie.
 pub(super) const COOKIE: &str = "civilhub_session";
-pub(super) const LANGUAGE: &str = "civilhub_lang";
 /// Maximum session lifetime, in seconds.
 pub(super) const LIFE_SECONDS: i64 = 12 * 3600;
 const IDLE_MILLIS: i64 = 30 * 60 * 1000;
 /// Minimum interval between updates of a session's last-used time, in milliseconds.
 const TOUCH_INTERVAL_MILLIS: i64 = 60 * 1000;
 const MAX_SESSIONS: i64 = 5;
-const PASSWORD: &str = "/console/password";
-
-/// The user who requested a page, with the context needed to render it.
-#[derive(Debug, Clone)]
-pub(super) struct Viewer {
-    pub name: String,
-    pub role: Role,
-    /// Whether separation of duties is on: the system, the accounts and the audit log then have different administrators.
-    pub separate_duties: bool,
-    /// Whether the password is still the one set by the account's creator.
-    pub has_initial_password: bool,
-    /// Prefix of the division codes that the user may see. Empty means the whole province.
-    pub division: String,
-    pub csrf: String,
-    pub lang: Lang,
-    /// The session ID, which is the hash of the session token.
-    pub session: String,
-    /// The requested page's path and query, used by the language switch.
-    pub path: String,
-    /// Whether this is a GET request, which the URL alone can repeat.
-    pub is_get: bool,
-    /// The requested table sorting, paging, search and export.
-    pub table_params: TableParams,
-    /// Counts of pending work, for the menu.
-    pub waits: PendingCounts,
-}
-
-/// Counts of pending work items by kind, within the viewer's division.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct PendingCounts {
-    pub alerts: i64,
-    pub reviews: i64,
-    pub verifications: i64,
-    pub disputes: i64,
-}
-
-impl Viewer {
-    /// Creates an anonymous viewer for a request without a session.
-    pub fn anonymous(parts: &Parts) -> Self {
-        Self {
-            name: String::new(),
-            role: Role::Viewer,
-            separate_duties: false,
-            has_initial_password: false,
-            division: String::new(),
-            csrf: String::new(),
-            lang: cookie(&parts.headers, LANGUAGE).and_then(Lang::parse).unwrap_or_default(),
-            session: String::new(),
-            path: if parts.method == Method::POST {
-                page_of(parts.uri.path()).to_owned()
-            } else {
-                parts.uri.path_and_query().map_or_else(|| "/console".to_owned(), ToString::to_string)
-            },
-            is_get: parts.method == Method::GET,
-            table_params: TableParams::default(),
-            waits: PendingCounts::default(),
-        }
-    }
-
-    /// Returns whether the user must change the initial password. With separation of duties, an account's creator must not
-    /// retain access to it.
-    pub fn must_change_password(&self) -> bool {
-        self.separate_duties && self.has_initial_password
-    }
-
-    /// Returns whether `path` is blocked until the user changes the password.
-    fn is_blocked_from(&self, path: &str) -> bool {
-        self.must_change_password() && !matches!(path, PASSWORD | "/console/logout")
-    }
-
-    /// Returns whether the user may see data of `division`. Data without a division is visible only to province-wide
-    /// accounts.
-    pub fn sees(&self, division: &str) -> bool {
-        self.division.is_empty() || division.starts_with(&self.division)
-    }
-
-    pub fn may(&self, permission: Permission) -> bool {
-        self.division_allows(permission)
-            && if self.separate_duties { self.role.may_with_separate_duties(permission) } else { self.role.may(permission) }
-    }
-
-    /// Returns whether the user's division allows `permission`. Auditing and account management are province-only, because the
-    /// audit log covers all counties and a county account could otherwise escalate its own permissions.
-    fn division_allows(&self, permission: Permission) -> bool {
-        self.division.is_empty() || !matches!(permission, Permission::Audit | Permission::Manage)
-    }
-
-    /// Fails with a forbidden error unless the user has `permission`.
-    pub fn need(&self, permission: Permission) -> Result<(), Fault> {
-        if self.may(permission) {
-            return Ok(());
-        }
-        if !self.division_allows(permission) {
-            return Err(Fault::new(FORBIDDEN, "this needs a province-wide account"));
-        }
-        Err(Fault::new(FORBIDDEN, format!("the role `{}` does not allow this", self.role.as_str()))
-            .hint("ask an administrator of the console"))
-    }
-}
 
 impl FromRequestParts<Arc<Console>> for Viewer {
     type Rejection = Response;
@@ -170,18 +66,6 @@ impl FromRequestParts<Arc<Console>> for Viewer {
             Ok(None) => Err(to_login(parts)),
             Err(error) => Err(view::fault(&anonymous, &error.fault())),
         }
-    }
-}
-
-/// Maps a form's POST path to the page that contains the form. Some paths accept only POST, but the language switch returns
-/// by a link.
-fn page_of(path: &str) -> &str {
-    match path {
-        "/console/logout" => "/console/login",
-        "/console/requests" => "/console/failures",
-        "/console/find" | "/console/filter" => "/console",
-        _ if path.starts_with("/console/sights") || path.starts_with("/console/failures/") => "/console/failures",
-        _ => path.strip_suffix("/unmask").unwrap_or(path),
     }
 }
 
@@ -244,7 +128,7 @@ pub(super) async fn end(store: &Store, id: &str) -> Result<Option<String>, Error
 #[cfg(test)]
 mod tests {
     use super::{
-        super::{account, totp},
+        super::{Role, account, totp, viewer::page_of},
         *,
     };
     use settings::keys::Keys;
@@ -266,25 +150,11 @@ mod tests {
         assert_eq!((blocked(true).await, blocked(false).await), ([true, false, false], [false; 3]));
         let sealed = store.read("SELECT totp FROM console_user", &[]).await.unwrap()[0].text(0);
         let code = totp::code(&keys.open(&sealed).unwrap(), totp::step(clock::millis()));
-        assert!(account::change_password(&store, &keys, ("li.wei", ""), [initial, &code, initial]).await.is_err());
-        account::change_password(&store, &keys, ("li.wei", ""), [initial, &code, chosen]).await.unwrap();
+        assert!(account::change_password(&store, &keys, "li.wei", "", initial, &code, initial).await.is_err());
+        account::change_password(&store, &keys, "li.wei", "", initial, &code, chosen).await.unwrap();
         assert_eq!(blocked(true).await, [false; 3]);
         account::reset(&store, &keys, "li.wei", initial, "zhao").await.unwrap();
         assert_eq!(blocked(true).await, [true, false, false]);
-    }
-
-    #[test]
-    fn every_form_path_maps_to_a_linkable_page() {
-        for (form, page) in [
-            ("/console/sights/1", "/console/failures"),
-            ("/console/failures/replay", "/console/failures"),
-            ("/console/requests", "/console/failures"),
-            ("/console/reviews/1/unmask", "/console/reviews/1"),
-            ("/console/records/1", "/console/records/1"),
-            ("/console/logout", "/console/login"),
-        ] {
-            assert_eq!(page_of(form), page);
-        }
     }
 
     #[test]

@@ -21,8 +21,8 @@ pub(super) use menu::ENTRIES;
 use super::{
     error_text, help,
     i18n::{Lang, localized_term},
-    session::Viewer,
     tables,
+    viewer::Viewer,
 };
 use ::errors::Fault;
 use errors::status;

@@ -83,10 +83,12 @@ async fn consume_totp_step(store: &Store, name: &str, verified_hash: &str, step:
 pub(in super::super) async fn change_password(
     store: &Store,
     keys: &Keys,
-    who: (&str, &str),
-    [old, code, new]: [&str; 3],
+    name: &str,
+    session_id: &str,
+    old: &str,
+    code: &str,
+    new: &str,
 ) -> Result<(), Fault> {
-    let (name, session_id) = who;
     if new == old {
         return Err(Fault::new(BAD_ACCOUNT, "the new password is the same as the old one"));
     }
@@ -153,7 +155,7 @@ mod tests {
         let before = store.read(sql, &[]).await.unwrap();
         store.write("DROP TABLE console_session", &[]).await.unwrap();
         let code = totp::code(&keys.open(before[0].str(1)).unwrap(), totp::step(clock::millis()));
-        assert!(change_password(&store, &keys, ("li.wei", "own"), [password, &code, other]).await.is_err());
+        assert!(change_password(&store, &keys, "li.wei", "own", password, &code, other).await.is_err());
         assert!(reset(&store, &keys, "li.wei", other, "li").await.is_err());
         assert!(disable(&store, &keys, "li.wei", "li").await.is_err());
         assert_eq!(store.read(sql, &[]).await.unwrap()[0].str(0), before[0].str(0));
@@ -168,7 +170,7 @@ mod tests {
         let stored = store.read("SELECT password, totp FROM console_user", &[]).await.unwrap();
         start_session(&store, &keys, "li.wei", stored[0].str(0)).await.unwrap();
         let code = totp::code(&keys.open(stored[0].str(1)).unwrap(), totp::step(clock::millis()));
-        change_password(&store, &keys, ("li.wei", "own"), [password, &code, other]).await.unwrap();
+        change_password(&store, &keys, "li.wei", "own", password, &code, other).await.unwrap();
         store.write("UPDATE console_user SET failures = 3", &[]).await.unwrap();
         for name in ["li.wei", "li.wei", "li.wei", other] {
             assert_eq!(login(&store, &keys, name, password, "").await.unwrap_err().code, LOGIN);

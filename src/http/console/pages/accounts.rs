@@ -10,10 +10,11 @@ use axum::{
 use super::super::{
     Console, FORBIDDEN,
     account::{self, Account, NewAccount},
-    form::{SubmittedForm, foreign_form_error, normalize_input},
+    form::{SubmittedForm, foreign_form_error},
     i18n::{Lang, localized_term},
-    session::Viewer,
+    typed_input::normalize_input,
     view::{self, Cell, Form, Input, Page, Part, division_name, format_timestamp, show},
+    viewer::Viewer,
 };
 use qrcode::{Color, QrCode};
 

@@ -15,10 +15,10 @@ use super::{
         i18n::Lang,
         login_log,
         repository::approvals::{self, Decision, NewRequest, StoredRequest},
-        session::Viewer,
         view::{Button, Form, Input, Page, Part, division_name, format_timestamp, thousands},
+        viewer::Viewer,
     },
-    failures::{answer, count_changed_error, replayable_as_shown},
+    failure_group::{answer, count_changed_error, replayable_as_shown},
 };
 use auth::role::Permission;
 use db::Store;
@@ -89,7 +89,9 @@ fn read(viewer: &Viewer, stored: StoredRequest) -> Option<ApprovalRequest> {
 pub(super) async fn create_request(
     console: &Console,
     viewer: &Viewer,
-    (kind, filter, count): (ApprovalKind, &Filter, i64),
+    kind: ApprovalKind,
+    filter: &Filter,
+    count: i64,
     reason: &str,
 ) -> Result<(), Fault> {
     let _guard = console.ledger_lock.lock().await;

@@ -17,8 +17,8 @@ use super::{
         Console, error_text,
         form::{Fields, SubmittedForm},
         i18n::{Lang, localized_term},
-        session::Viewer,
         view::{self, Cell, Form, Input, Page, format_timestamp, show, thousands},
+        viewer::Viewer,
     },
     decisions, login_audit,
 };

@@ -13,8 +13,8 @@ use super::{
         dashboard::DashboardSnapshot,
         form::Fields,
         i18n::Lang,
-        session::Viewer,
         view::{Cell, Form, Input, Page, duration_cell, show},
+        viewer::Viewer,
     },
     audit_log::yuan,
 };

@@ -16,12 +16,12 @@ use super::{
         error_text,
         form::SubmittedForm,
         i18n::Lang,
-        session::Viewer,
+        record_fields::{field_name, leaves},
         view::{Cell, Form, Input, Page, Part, show, thousands},
+        viewer::Viewer,
     },
     approvals::{self, ApprovalKind},
-    failures::{answer, filter},
-    record_trace::name,
+    failure_group::{answer, filter},
 };
 use auth::role::Permission;
 use db::Store;
@@ -74,7 +74,7 @@ async fn begin(console: &Console, form: &SubmittedForm) -> Result<Option<Page>, 
     let filter = filter(&form.viewer, &form.fields)?;
     let count = count_matching(console, &filter).await?;
     if count > MAX_WITHOUT_APPROVAL {
-        approvals::create_request(console, &form.viewer, (ApprovalKind::Unmask, &filter, count), &reason).await?;
+        approvals::create_request(console, &form.viewer, ApprovalKind::Unmask, &filter, count, &reason).await?;
         return Ok(None);
     }
     let dead_letters = oldest(&console.hub.store, filter, MAX_WITHOUT_APPROVAL, i64::MAX).await?;
@@ -145,19 +145,9 @@ fn content(console: &Console, lang: Lang, bytes: &[u8]) -> String {
     let mut fields = Vec::new();
     leaves(&record, "", &mut |pointer, value| {
         let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        fields.push(format!("{} {text}", name(lang, schema, pointer)));
+        fields.push(format!("{} {text}", field_name(lang, schema, pointer)));
     });
     fields.join("; ")
-}
-
-/// Calls `each` for every non-null leaf value with its JSON pointer. List items share the segment `*`.
-pub(super) fn leaves(value: &Value, pointer: &str, each: &mut dyn FnMut(&str, &Value)) {
-    match value {
-        Value::Object(fields) => fields.iter().for_each(|(name, value)| leaves(value, &format!("{pointer}/{name}"), each)),
-        Value::Array(items) => items.iter().for_each(|value| leaves(value, &format!("{pointer}/*"), each)),
-        Value::Null => {}
-        value => each(pointer, value),
-    }
 }
 
 #[cfg(test)]

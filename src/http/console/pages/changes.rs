@@ -14,10 +14,11 @@ use super::{
         access::not_found,
         form::{Fields, SubmittedForm},
         i18n::Lang,
-        session::Viewer,
         view::{self, Cell, Form, Input, Page, format_timestamp, show},
+        viewer::Viewer,
     },
     citizens::{in_scope, keys_of},
+    decisions::change_url,
 };
 use auth::role::Permission;
 use db::Store;
@@ -34,11 +35,6 @@ use model::{china::text::mask, event::PersonKey};
 const MAX_DECISIONS: usize = 250;
 const PAGES: usize = 40;
 const LINES: i64 = 500;
-
-/// Returns the console URL of the merge or split of persons that has this ID.
-pub(super) fn change_url(id: &str) -> String {
-    format!("/console/changes/{}", url::form_urlencoded::byte_serialize(id.as_bytes()).collect::<String>())
-}
 
 /// Handles `GET /console/changes`: lists officers' decisions to merge or split persons. `?before=…` selects older decisions,
 /// and `?key=…` lists all merges and splits of one person instead.

@@ -14,10 +14,11 @@ use axum::{
 use super::super::{
     Console, NOT_FOUND,
     access::{DataAccess, divisions, has_recent_access, is_personal, not_found, personal_search_error},
-    form::{Fields, SubmittedForm, X_LOOKALIKES, normalize_input},
+    form::{Fields, SubmittedForm},
     i18n::Lang,
-    session::Viewer,
+    typed_input::{X_LOOKALIKES, normalize_input},
     view::{self, Cell, Form, Input, Page, Part, show},
+    viewer::Viewer,
 };
 use auth::role::Permission;
 use db::Store;

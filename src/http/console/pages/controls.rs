@@ -11,8 +11,8 @@ use crate::{
     Console, FORBIDDEN,
     access::not_found,
     form::{SubmittedForm, foreign_form_error},
-    session::Viewer,
     view::{self, Form, Input, Page, Part, show},
+    viewer::Viewer,
 };
 use auth::role::Permission;
 use control::PauseTarget;

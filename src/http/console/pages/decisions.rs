@@ -156,6 +156,11 @@ fn account(lang: Lang, body: &Value) -> Option<String> {
     Some(parts.into_iter().flatten().collect::<Vec<_>>().join(lang.t("，", ", ")))
 }
 
+/// Returns the console URL of the merge or split of persons that has this ID.
+pub(super) fn change_url(id: &str) -> String {
+    format!("/console/changes/{}", url::form_urlencoded::byte_serialize(id.as_bytes()).collect::<String>())
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

@@ -13,9 +13,9 @@ use super::super::{
     error_text,
     form::SubmittedForm,
     i18n::Lang,
-    session::Viewer,
     verdict::HealthSummary,
     view::{self, Cell, Form, Health, Page, format_timestamp, show},
+    viewer::Viewer,
 };
 use api::v1::chinese;
 use auth::role::Permission;

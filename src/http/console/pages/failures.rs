@@ -4,21 +4,20 @@ use std::sync::Arc;
 
 use axum::{
     extract::{RawQuery, State},
-    response::{IntoResponse, Redirect, Response},
+    response::Response,
 };
 
 use super::{
     super::{
-        COUNT_CHANGED, Console, FORBIDDEN,
-        access::not_found,
-        error_text,
+        Console, FORBIDDEN, error_text,
         form::{Fields, SubmittedForm},
         i18n::{Lang, localized_term},
-        session::Viewer,
         view::{self, Cell, Form, Input, Page, format_timestamp, show, thousands},
+        viewer::Viewer,
     },
     approvals::{self, ApprovalKind},
     bulk_unmask,
+    failure_group::{FIELDS, MAX_DEAD_LETTERS, answer, count_changed_error, filter, replayable_as_shown},
 };
 use auth::role::Permission;
 use dead_letters::{Filter, Group, Selection, replay};
@@ -29,29 +28,6 @@ use telemetry::log::redact_numbers;
 /// Maximum number of dead letters that one person may replay without a second approver.
 const FOUR_EYES_ABOVE: i64 = 100;
 const MAX_GROUPS: i64 = 200;
-const MAX_DEAD_LETTERS: i64 = 1_000;
-
-/// The query and form fields that identify a group of dead letters.
-const FIELDS: [&str; 7] = ["state", "system", "stage", "subscription", "dataset", "code", "division"];
-
-/// Builds a dead letter filter from query or form fields, restricted to the viewer's division.
-pub(super) fn filter(viewer: &Viewer, fields: &Fields) -> Result<Filter, Fault> {
-    let division = fields.non_empty("division").unwrap_or_else(|| viewer.division.clone());
-    if !viewer.sees(&division) {
-        return Err(not_found());
-    }
-    Ok(Filter {
-        id: None,
-        state: fields.non_empty("state"),
-        system: fields.non_empty("system"),
-        subscription: fields.non_empty("subscription"),
-        code: fields.non_empty("code"),
-        stage: fields.non_empty("stage"),
-        dataset: fields.non_empty("dataset"),
-        division: Some(division).filter(|digits| !digits.is_empty()),
-        limit: MAX_DEAD_LETTERS,
-    })
-}
 
 pub(super) fn group_url(group: &Group, division: Option<&str>) -> String {
     let values = [&group.state, &group.system, &group.stage, &group.subscription, &group.dataset, &group.code];
@@ -197,13 +173,6 @@ pub(in super::super) async fn replay(State(console): State<Arc<Console>>, form: 
     answer(&form.viewer, request_replay(&console, &form).await)
 }
 
-pub(super) fn answer(viewer: &Viewer, result: Result<(), Fault>) -> Response {
-    match result {
-        Ok(()) => Redirect::to("/console/failures").into_response(),
-        Err(fault) => view::fault(viewer, &fault),
-    }
-}
-
 async fn request_replay(console: &Console, form: &SubmittedForm) -> Result<(), Fault> {
     form.viewer.need(Permission::Replay)?;
     let reason = redact_numbers(form.fields.reason()?);
@@ -211,24 +180,9 @@ async fn request_replay(console: &Console, form: &SubmittedForm) -> Result<(), F
     let count: i64 = form.fields.get("count").parse().unwrap_or_default();
     let dead_letters = replayable_as_shown(console, &filter, count).await?;
     if count > FOUR_EYES_ABOVE {
-        return approvals::create_request(console, &form.viewer, (ApprovalKind::Replay, &filter, count), &reason).await;
+        return approvals::create_request(console, &form.viewer, ApprovalKind::Replay, &filter, count, &reason).await;
     }
     send(console, &dead_letters, &format!("{}: {reason}", form.viewer.name)).await
-}
-
-/// Returns the IDs of the replayable dead letters that match the filter. Fails if there are none, or their number differs from
-/// `shown`, the count that the user saw.
-pub(super) async fn replayable_as_shown(console: &Console, filter: &Filter, shown: i64) -> Result<Vec<String>, Fault> {
-    let dead_letters = replay::replayable(&console.hub.store, filter).await.map_err(|error| error.fault())?;
-    let count = i64::try_from(dead_letters.len()).unwrap_or(i64::MAX);
-    if count == shown && count > 0 {
-        return Ok(dead_letters);
-    }
-    Err(count_changed_error(count))
-}
-
-pub(super) fn count_changed_error(count: i64) -> Fault {
-    Fault::new(COUNT_CHANGED, format!("{count} dead letters match now, so nothing was done")).hint("review them again")
 }
 
 async fn send(console: &Console, dead_letters: &[String], reason: &str) -> Result<(), Fault> {

@@ -11,9 +11,10 @@ use super::super::{
     dashboard::DashboardSnapshot,
     form::SubmittedForm,
     i18n::Lang,
-    session::Viewer,
+    table_params,
     verdict::HealthSummary,
     view::{self, Bar, Cell, Health, Page, Part, WorkCard, format_timestamp, show, thousands},
+    viewer::Viewer,
 };
 use auth::role::Permission;
 use community::deadlines;
@@ -246,9 +247,7 @@ pub(in super::super) async fn filter(State(console): State<Arc<Console>>, form: 
     if let Err(fault) = super::super::access::refuse_personal(term) {
         return view::fault(&form.viewer, &fault);
     }
-    let find = super::super::tables::encrypt_search_term(&console.hub.keys, term);
+    let find = table_params::encrypt_search_term(&console.hub.keys, term);
     let params = [("t", form.fields.get("t").to_owned()), ("find", find)];
-    axum::response::IntoResponse::into_response(axum::response::Redirect::to(&super::super::tables::with_table_params(
-        &page, &params,
-    )))
+    axum::response::IntoResponse::into_response(axum::response::Redirect::to(&table_params::with_table_params(&page, &params)))
 }

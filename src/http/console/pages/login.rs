@@ -10,13 +10,16 @@ use axum::{
 
 use super::super::{
     Console, account,
-    form::{Fields, SubmittedForm, foreign_form_error, is_same_origin, normalize_input},
+    form::{Fields, SubmittedForm, foreign_form_error, is_same_origin},
     guard::{cookie, drops_cookies, secure},
     i18n::Lang,
     login_log, password,
-    session::{self, COOKIE, LANGUAGE, LIFE_SECONDS, Viewer},
+    session::{self, COOKIE, LIFE_SECONDS},
+    typed_input::normalize_input,
     view::{Button, Form, Input, Page, Part, fault, render},
+    viewer::{LANGUAGE, Viewer},
 };
+use auth::oidc::Provider;
 use errors::Fault;
 use model::china::text::compact_upper;
 use sources::http_push::body::read_limited;
@@ -147,7 +150,7 @@ pub(in super::super) async fn leave(State(console): State<Arc<Console>>, form: S
     }
     let expired_cookie = format!("{COOKIE}=; Path=/console; HttpOnly; SameSite=Lax; Max-Age=0");
     let onward = match (&console.provider, token) {
-        (Some(provider), Some(token)) => super::oidc::provider_logout_url(&console, provider, &token).await,
+        (Some(provider), Some(token)) => provider_logout_url(&console, provider, &token).await,
         _ => None,
     };
     let Some(onward) = onward else {
@@ -160,6 +163,13 @@ pub(in super::super) async fn leave(State(console): State<Arc<Console>>, form: S
     let mut page = Page::new(lang.t("已退出", "Logged out")).with(Part::Link { text: text.to_owned(), href: onward.clone() });
     page.forward_to = Some(onward);
     ([(header::SET_COOKIE, expired_cookie)], render(&viewer, &page, StatusCode::OK)).into_response()
+}
+
+/// Decrypts the session's ID token `sealed` and returns the URL that logs its user out at the OIDC provider. Returns `None` if
+/// decryption fails or the provider offers no logout URL.
+async fn provider_logout_url(console: &Console, provider: &Provider, sealed: &str) -> Option<String> {
+    let token = String::from_utf8(console.hub.keys.open(sealed)?).ok()?;
+    provider.logout_url(&token).await
 }
 
 /// Handles `GET /console/language?to=en&back=/console/…`: sets the language cookie.

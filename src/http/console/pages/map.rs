@@ -8,8 +8,8 @@ use axum::{extract::State, response::Response};
 use super::super::{
     Console,
     dashboard::{DashboardSnapshot, sum_in_division},
-    session::Viewer,
     view::{Cell, Page, Part, Tile, format_timestamp, show},
+    viewer::Viewer,
 };
 use model::china::division::{self, Division};
 

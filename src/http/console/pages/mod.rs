@@ -14,6 +14,7 @@ mod decisions;
 mod disasters;
 mod disputes;
 mod doctor;
+mod failure_group;
 mod failures;
 mod home;
 mod lineage;
@@ -39,7 +40,6 @@ use axum::{Router, extract::DefaultBodyLimit, middleware, response::Redirect};
 pub(super) use adapter_pages::AdapterDocs;
 pub(super) use audit_log::LedgerCheckState;
 pub(super) use doctor::DoctorRun;
-pub(super) use record_trace::name as field_name;
 
 use super::{Console, guard};
 use runtime::Hub;

@@ -14,9 +14,9 @@ use super::{
         form::Fields,
         health,
         i18n::Lang,
-        session::Viewer,
         verdict::HealthSummary,
         view::{Bar, Card, Cell, Page, Part, duration_cell, format_duration, format_timestamp, show, thousands},
+        viewer::Viewer,
     },
     map::counties,
 };

@@ -16,8 +16,9 @@ use super::{
         guard::{cookie, secure},
         login_log,
         provisioning::{provision, revoke_identity},
-        session::{self, Viewer},
+        session,
         view::fault,
+        viewer::Viewer,
     },
     login::{safe_return_path, session_redirect},
 };
@@ -105,13 +106,6 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
         session::begin(store, &name, &login.sid, keys.seal(login.token.as_bytes())).await.map_err(|error| error.fault())?;
     login_log::record_session(store, keys, &name, login_log::BY_PROVIDER).await?;
     Ok((token, safe_return_path(&login.page)))
-}
-
-/// Decrypts the session's ID token `sealed` and returns the URL that logs its user out at the OIDC provider. Returns `None` if
-/// decryption fails or the provider offers no logout URL.
-pub(super) async fn provider_logout_url(console: &Console, provider: &Provider, sealed: &str) -> Option<String> {
-    let token = String::from_utf8(console.hub.keys.open(sealed)?).ok()?;
-    provider.logout_url(&token).await
 }
 
 /// Handles `POST /console/login/oidc/logout`: ends sessions at the provider's request (OpenID Connect Back-Channel Logout).

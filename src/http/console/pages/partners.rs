@@ -11,8 +11,9 @@ use super::super::{
     i18n::Lang,
     names,
     pickup_status::PickupStatus,
-    session::Viewer,
+    record_fields::field_name,
     view::{Cell, Page, format_timestamp, show},
+    viewer::Viewer,
 };
 use errors::Fault;
 use model::{
@@ -97,7 +98,7 @@ pub(super) fn fields<'a>(
         Lang::Zh => {
             let dotted = |pointer: &str| pointer.trim_start_matches('/').replace("/*/", ".").replace('/', ".");
             let definition = schema.and_then(|schema| schema.fields.iter().find(|field| dotted(&field.pointer) == path));
-            definition.map_or_else(|| "其他字段".to_owned(), |field| super::record_trace::name(lang, schema, &field.pointer))
+            definition.map_or_else(|| "其他字段".to_owned(), |field| field_name(lang, schema, &field.pointer))
         }
         Lang::En => path.to_owned(),
     };

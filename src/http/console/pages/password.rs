@@ -9,8 +9,8 @@ use super::super::{
     form::SubmittedForm,
     i18n::Lang,
     password,
-    session::Viewer,
     view::{self, Form, Input, Page, show},
+    viewer::Viewer,
 };
 use errors::Fault;
 use model::china::text::compact_upper;
@@ -64,5 +64,5 @@ async fn apply_change(console: &Console, form: &SubmittedForm) -> Result<(), Fau
     let old = if old.chars().count() > password::MAX_LENGTH { "" } else { old };
     let _permit = console.password_permits.acquire().await;
     let code = compact_upper(fields.get("code"), 6);
-    account::change_password(&console.hub.store, &console.hub.keys, (&viewer.name, &viewer.session), [old, &code, new]).await
+    account::change_password(&console.hub.store, &console.hub.keys, &viewer.name, &viewer.session, old, &code, new).await
 }

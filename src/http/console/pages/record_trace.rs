@@ -11,8 +11,6 @@ use axum::{
 };
 use serde_json::Value;
 
-pub(in super::super) use fields::name;
-
 use super::{
     super::{
         Console,
@@ -22,8 +20,8 @@ use super::{
         i18n::{Lang, localized_term},
         names, pickup_status,
         search::AWAITING_PICKUP,
-        session::Viewer,
         view::{self, Cell, Form, Health, Input, Page, Part, division_name, format_timestamp, show},
+        viewer::Viewer,
     },
     decisions,
     payload::{Payload, left_out, load_payloads},
@@ -31,7 +29,7 @@ use super::{
 use auth::role::Permission;
 use db::Store;
 use errors::Fault;
-use fields::compare;
+use fields::{ComparisonOptions, compare};
 use ledger::{
     Kind,
     trace::{self, TraceStep},
@@ -116,13 +114,12 @@ async fn trace_page(console: &Console, viewer: &Viewer, event: &str, object: &st
     let is_unfetched = |step: &TraceStep| {
         step.what == "delivered" && step.detail["delivery"].as_str().is_some_and(|id| unfetched.contains_key(id))
     };
-    let shown =
-        steps.iter().map(|step| step_of(console, lang, step, &payloads, (reason.is_some(), is_unfetched(step)))).collect();
+    let shown = steps.iter().map(|step| step_of(console, lang, step, &payloads, reason.is_some(), is_unfetched(step))).collect();
     page = page.with(Part::Steps { caption: lang.t("流转记录", "Trace").to_owned(), steps: shown });
     page = page.with_some(left_out(lang, &steps).map(|text| Part::Note { look: "", text }));
     let declared = console.declared_names(&first.system, &first.dataset);
     let sent = steps.iter().any(|step| step.what == "delivered");
-    page = compare(console, lang, page, schema, &declared, &payloads, (reason.is_some(), sent));
+    page = compare(console, lang, page, schema, &declared, &payloads, ComparisonOptions { plain: reason.is_some(), sent });
     if reason.is_none() && viewer.may(Permission::Unmask) {
         let inputs = vec![Input::hidden("object", object), Input::reason(lang)];
         let caption = lang.t("查看完整信息", "Show unmasked");
@@ -166,13 +163,7 @@ fn summary(console: &Console, lang: Lang, event: &str, division: &str, steps: &[
 
 /// Converts one processing step of a record into a timeline entry with its stored payloads. `plain` unmasks the payloads, and
 /// `is_unfetched` marks a delivery that the partner has not fetched yet.
-fn step_of(
-    console: &Console,
-    lang: Lang,
-    step: &TraceStep,
-    payloads: &[Payload],
-    (plain, is_unfetched): (bool, bool),
-) -> view::Step {
+fn step_of(console: &Console, lang: Lang, step: &TraceStep, payloads: &[Payload], plain: bool, is_unfetched: bool) -> view::Step {
     let (what, state) = match step.what.strip_prefix("dead letter, ") {
         Some(state) => (format!("{}：{}", lang.t("异常数据", "dead letter"), localized_term(lang, state)), state),
         None if is_unfetched => (localized_term(lang, AWAITING_PICKUP), AWAITING_PICKUP),

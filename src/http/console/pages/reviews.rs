@@ -19,8 +19,8 @@ use super::super::{
     access::{DataAccess, divisions, not_found},
     form::SubmittedForm,
     i18n::Lang,
-    session::Viewer,
     view::{Button, Cell, Form, Input, Page, Part, format_timestamp, show},
+    viewer::Viewer,
 };
 use auth::role::Permission;
 use comparison::{cards, comparison_label, renumbered};
@@ -137,7 +137,7 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
     }
     let compared = sides.compare(reason.is_some());
     let ended =
-        outcome::outcome_cell(&console.hub.store, lang, [item.id.as_str(), item.event_id.as_str(), item.decision.as_str()]).await;
+        outcome::outcome_cell(&console.hub.store, lang, item.id.as_str(), item.event_id.as_str(), item.decision.as_str()).await;
     let obsolete = console.stewardship()?.obsolete_reason(id).await;
     let page = page_with_obsolete_warning(lang, obsolete)
         .with(summary(lang, item, ended.map_err(|error| error.fault())?))

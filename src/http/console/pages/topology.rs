@@ -14,8 +14,8 @@ use super::{
         form::Fields,
         health,
         i18n::Lang,
-        session::Viewer,
         view::{Cell, Edge, Health, Node, Page, Part, duration_cell, format_timestamp, show, thousands},
+        viewer::Viewer,
     },
     monitor::name,
 };
@@ -74,7 +74,7 @@ fn diagram(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Part 
         let line = line.cloned().unwrap_or_default();
         let status = health::system(lang, spec, &line, snapshot.polls.get(spec.slug.as_str()));
         let y = TOP + row * ROW;
-        edges.push(edge((COLUMNS[0].0 + COLUMNS[0].1, y + 12), (left, middle), line.rate));
+        edges.push(edge(Point { x: COLUMNS[0].0 + COLUMNS[0].1, y: y + 12 }, Point { x: left, y: middle }, line.rate));
         let href = format!("/console/adapters/{}", spec.slug);
         let (name, figures) = (name(lang, &spec.name, spec.slug.as_str()), format!("{}/{}", line.rate, lang.t("秒", "s")));
         nodes.push(Node { x: COLUMNS[0].0, y, width: COLUMNS[0].1, health: status.health, name, figures, href });
@@ -82,8 +82,8 @@ fn diagram(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Part 
     let first = middle - i32::try_from(partitions.len()).unwrap_or_default() * ROW / 2;
     for (row, line) in (0..).zip(partitions) {
         let y = first + row * ROW;
-        edges.push(edge((left, middle), (COLUMNS[1].0, y + 12), line.arriving));
-        edges.push(edge((COLUMNS[1].0 + COLUMNS[1].1, y + 12), (right, middle), line.rate));
+        edges.push(edge(Point { x: left, y: middle }, Point { x: COLUMNS[1].0, y: y + 12 }, line.arriving));
+        edges.push(edge(Point { x: COLUMNS[1].0 + COLUMNS[1].1, y: y + 12 }, Point { x: right, y: middle }, line.rate));
         let figures = format!("{}/{} · {}", line.rate, lang.t("秒", "s"), thousands(line.messages));
         let (health, href) = (health::queue_age(lang, line).health, "/console/failures?stage=route".to_owned());
         nodes.push(Node {
@@ -98,7 +98,11 @@ fn diagram(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Part 
     }
     for (row, partner) in (0..).zip(partners) {
         let (y, line) = (TOP + row * ROW, snapshot.queue(&partner.slug));
-        edges.push(edge((right, middle), (COLUMNS[2].0, y + 12), line.map_or(0.0, |line| line.arriving)));
+        edges.push(edge(
+            Point { x: right, y: middle },
+            Point { x: COLUMNS[2].0, y: y + 12 },
+            line.map_or(0.0, |line| line.arriving),
+        ));
         let figures =
             line.map(|line| format!("{}/{} · {}", line.rate, lang.t("秒", "s"), thousands(line.messages))).unwrap_or_default();
         let health = health::receiver(lang, partner, snapshot).health;
@@ -115,9 +119,17 @@ fn diagram(console: &Console, lang: Lang, snapshot: &DashboardSnapshot) -> Part 
     Part::Flow { caption, width: COLUMNS[2].0 + COLUMNS[2].1 + 2, height, heads, edges, nodes }
 }
 
+/// A position in the data flow diagram.
+#[derive(Clone, Copy)]
+struct Point {
+    x: i32,
+    y: i32,
+}
+
 /// Builds a line of the data flow diagram: an SVG curve between two points that is horizontal at both ends, with a width that
 /// depends on `rate`, in messages per second.
-fn edge((x, y): (i32, i32), (to_x, to_y): (i32, i32), rate: f64) -> Edge {
+fn edge(from: Point, to: Point, rate: f64) -> Edge {
+    let (Point { x, y }, Point { x: to_x, y: to_y }) = (from, to);
     let bend = (x + to_x) / 2;
     Edge { path: format!("M{x} {y}C{bend} {y} {bend} {to_y} {to_x} {to_y}"), width: width(rate) }
 }

@@ -9,8 +9,8 @@ use axum::{extract::State, response::Response};
 use super::super::{
     Console,
     i18n::Lang,
-    session::Viewer,
     view::{Cell, Health, Page, division_name, format_timestamp, show},
+    viewer::Viewer,
 };
 use db::{Error, Store};
 use model::{china::text::mask, clock};

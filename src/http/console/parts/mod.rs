@@ -2,6 +2,7 @@
 //! on every page.
 
 mod cell;
+mod charts;
 mod form;
 mod health;
 mod page;
@@ -10,10 +11,10 @@ mod table;
 
 pub(super) use self::{
     cell::{Cell, thousands},
+    charts::{Bar, Curve, Dot, Edge, Node, Tile},
     form::{Button, Form, Input},
     health::Health,
     page::Page,
     part::{Card, ComparisonCard, Part, Step, WorkCard},
     table::{Table, TableControls},
 };
-pub(super) use super::charts::{Bar, Curve, Dot, Edge, Node, Tile};

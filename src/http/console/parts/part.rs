@@ -2,11 +2,11 @@
 
 use super::{
     cell::Cell,
+    charts::{Bar, Curve, Edge, Node, Tile},
     form::{Button, Form, Input},
     health::Health,
     table::Table,
 };
-use crate::charts::{Bar, Curve, Edge, Node, Tile};
 
 /// One step in a timeline, such as a record's trace.
 pub(in super::super) struct Step {

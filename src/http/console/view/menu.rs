@@ -1,6 +1,6 @@
 //! The navigation menu: the pages that the viewer may open, grouped by task, with counts of pending work.
 
-use super::super::{parts::thousands, session::Viewer};
+use super::super::{parts::thousands, viewer::Viewer};
 use auth::role::Permission;
 
 /// A group of menu entries.

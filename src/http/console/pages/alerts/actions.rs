@@ -11,8 +11,8 @@ use crate::{
     Console, FORBIDDEN, NOT_FOUND,
     access::not_found,
     form::{SubmittedForm, foreign_form_error},
-    session::Viewer,
     view::{self, Button, Form, Input, Part},
+    viewer::Viewer,
 };
 use auth::role::Permission;
 use errors::Fault;

@@ -19,8 +19,8 @@ use crate::{
         audit_log::yuan,
         citizens::{in_scope, keys_of},
     },
-    session::Viewer,
     view::{Cell, Page, division_name, format_timestamp, show},
+    viewer::Viewer,
 };
 use auth::role::Permission;
 use errors::Fault;

@@ -9,9 +9,9 @@ use crate::{
     access::{divisions, not_found},
     i18n::Lang,
     masked,
-    pages::{bulk_unmask::leaves, record_trace::name},
-    session::Viewer,
+    record_fields::{field_name, leaves},
     view::{Health, Part, Step, format_timestamp},
+    viewer::Viewer,
 };
 use errors::Fault;
 use versions::facts::alert::REPLACED;
@@ -145,7 +145,7 @@ fn fact_lines(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec
     leaves(body, "", &mut |pointer, value| {
         let in_schema = schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer && field.leaf));
         if in_schema && !pointer.contains('*') {
-            lines.push(format!("{}：{}", name(lang, schema, pointer), masked::value(lang, schema, pointer, value)));
+            lines.push(format!("{}：{}", field_name(lang, schema, pointer), masked::value(lang, schema, pointer, value)));
         }
     });
     lines

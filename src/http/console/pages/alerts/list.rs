@@ -15,9 +15,9 @@ use crate::{
     form::Fields,
     i18n::{Lang, localized_term},
     pages::audit_log::yuan,
-    session::Viewer,
     tables,
     view::{self, Cell, Form, Input, Page, Part, division_name},
+    viewer::Viewer,
 };
 use errors::Fault;
 use supervision::actions::AlertTask;

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use crate::{
     Console,
-    form::normalize_input,
     i18n::{Lang, localized_term},
-    session::Viewer,
+    typed_input::normalize_input,
     view::division_name,
+    viewer::Viewer,
 };
 use disaster::stem;
 use model::china::{division, money, text::visible_text};

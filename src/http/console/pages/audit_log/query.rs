@@ -1,11 +1,7 @@
 //! Queries the audit log by date range and officer, one page at a time.
 
 use super::super::super::{
-    access::CHAIN,
-    form::{Fields, normalize_input},
-    login_log,
-    session::Viewer,
-    tables::MAX_EXPORT_ROWS,
+    access::CHAIN, form::Fields, login_log, table_params::MAX_EXPORT_ROWS, typed_input::normalize_input, viewer::Viewer,
 };
 use db::Store;
 pub(super) use ledger::repository::chains::AuditRow;

@@ -8,11 +8,10 @@ use super::super::{
         access::shown_key,
         i18n::{Lang, localized_term},
         masked, names, pickup_status,
-        session::Viewer,
+        record_fields::{field_name, leaves},
         view::{Cell, Page, division_name, format_duration, format_timestamp},
+        viewer::Viewer,
     },
-    bulk_unmask::leaves,
-    record_trace::name,
     reviews::{display_value, field},
 };
 use crate::repository::joins;
@@ -79,7 +78,7 @@ pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, key
             let Some(definition) = definition.filter(|_| !pointer.contains('*')) else { return };
             let shown =
                 if plain { masked::open(lang, &definition.kind, value) } else { masked::value(lang, schema, pointer, value) };
-            lines.push(format!("{} {shown}", name(lang, schema, pointer)));
+            lines.push(format!("{} {shown}", field_name(lang, schema, pointer)));
         });
         vec![console.dataset(lang, dataset).into(), lines.join("；").into(), console.system(lang, &fact.system).into(), record]
     });
@@ -151,7 +150,7 @@ pub(super) async fn corrections(console: &Console, lang: Lang, page: Page, keys:
     let rows = disputes.iter().map(|dispute| {
         let schema = console.hub.registry.latest(&dispute.dataset.as_str().into());
         vec![
-            Cell::link(name(lang, schema, &dispute.pointer), format!("/console/disputes/{}", dispute.id)),
+            Cell::link(field_name(lang, schema, &dispute.pointer), format!("/console/disputes/{}", dispute.id)),
             console.system(lang, &dispute.system).into(),
             localized_term(lang, &dispute.state).into(),
             dispute.due_on.clone().into(),

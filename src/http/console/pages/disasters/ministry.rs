@@ -15,8 +15,8 @@ use super::{
         form::Fields,
         i18n::Lang,
         pickup_status,
-        session::Viewer,
         view::{Cell, Form, Input, Page, Part, format_duration, format_timestamp, show, thousands},
+        viewer::Viewer,
     },
     DisasterScope, MAIN_INDICATORS, actions, entry, figure_cell, gaps, indicator, load_scope, names, office, unit,
 };
@@ -88,7 +88,7 @@ async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page
         (true, true) => page.note("", lang.t("没有待报送的报告。", "No reports are ready to send.")),
         (true, false) => page,
     };
-    page = add_summary(lang, page, &scope, &overview, (sent.first(), fetched));
+    page = add_summary(lang, page, &scope, &overview, sent.first(), fetched);
     if !overview.ready.is_empty() && viewer.may(Permission::Decide) {
         let button = match lang {
             Lang::Zh => format!("报送民政部（{} 份报告）", overview.ready.len()),
@@ -129,7 +129,8 @@ fn add_summary(
     page: Page,
     scope: &DisasterScope,
     overview: &MinistryOverview<'_>,
-    (last, fetched): (Option<&MinistrySubmission>, String),
+    last: Option<&MinistrySubmission>,
+    fetched: String,
 ) -> Page {
     let newest = overview.ready.iter().map(|report| report.as_of).max();
     let places: BTreeSet<&str> = overview.ready.iter().map(|report| report.division.as_str()).collect();

@@ -33,8 +33,8 @@ use super::super::{
     access::not_found,
     form::Fields,
     i18n::Lang,
-    session::Viewer,
     view::{Cell, Form, Input, Page, Part, division_name, show},
+    viewer::Viewer,
 };
 use db::Store;
 use disaster::{

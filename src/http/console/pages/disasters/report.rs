@@ -14,8 +14,8 @@ use super::{
         access::not_found,
         error_text,
         i18n::Lang,
-        session::Viewer,
         view::{Button, Cell, Form, Input, Page, Part, division_name, format_duration, format_timestamp, show},
+        viewer::Viewer,
     },
     DisasterScope, actions, entry, figure_cell, indicator, load_scope, names, office, unit,
 };

@@ -13,8 +13,8 @@ use super::{
         Console, export,
         form::Fields,
         i18n::Lang,
-        session::Viewer,
         view::{self, Form, Input, Page, Part, format_timestamp, show},
+        viewer::Viewer,
     },
     DisasterScope, MAIN_INDICATORS, below, entry, figure_cell, gaps, indicator, load_scope, names, unit,
 };

@@ -9,15 +9,13 @@ use axum::{
 use serde_json::Value;
 
 use super::{
-    super::{
-        super::{
-            Console, NOT_FOUND,
-            access::{divisions, not_found},
-            form::{SubmittedForm, foreign_form_error},
-            i18n::Lang,
-            view::{self, Form, Input, Part},
-        },
-        record_trace::name,
+    super::super::{
+        Console, NOT_FOUND,
+        access::{divisions, not_found},
+        form::{SubmittedForm, foreign_form_error},
+        i18n::Lang,
+        record_fields::field_name,
+        view::{self, Form, Input, Part},
     },
     dispute_store, find,
 };
@@ -75,7 +73,7 @@ pub(in super::super::super) async fn reply(
 pub(in super::super) fn form(console: &Console, lang: Lang, event: &str, dataset: &str) -> Option<Part> {
     let schema = console.hub.registry.latest(&dataset.into())?;
     let fields = schema.fields.iter().filter(|field| field.leaf && !field.pointer.contains('*') && !field.name_zh.is_empty());
-    let options = fields.map(|field| (field.pointer.clone(), name(lang, Some(schema), &field.pointer), false)).collect();
+    let options = fields.map(|field| (field.pointer.clone(), field_name(lang, Some(schema), &field.pointer), false)).collect();
     let inputs = vec![
         Input::hidden("event", event),
         Input::Choice { name: "field", label: lang.t("有误的字段", "Which field is wrong").to_owned(), options },

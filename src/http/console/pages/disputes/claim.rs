@@ -8,8 +8,8 @@ use super::{
         access::DataAccess,
         i18n::Lang,
         masked,
-        session::Viewer,
         view::{Cell, Form, Input, Page, Part},
+        viewer::Viewer,
     },
     dispute_store,
 };

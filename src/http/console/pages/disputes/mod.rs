@@ -13,17 +13,15 @@ use axum::{
 
 pub(super) use actions::{begin, form, reply};
 
-use super::{
-    super::{
-        Console,
-        access::{divisions, not_found},
-        form::{Fields, SubmittedForm},
-        i18n::{Lang, localized_term},
-        names,
-        session::Viewer,
-        view::{Cell, Form, Input, Page, Part, format_timestamp, show},
-    },
-    record_trace::name,
+use super::super::{
+    Console,
+    access::{divisions, not_found},
+    form::{Fields, SubmittedForm},
+    i18n::{Lang, localized_term},
+    names,
+    record_fields::field_name,
+    view::{Cell, Form, Input, Page, Part, format_timestamp, show},
+    viewer::Viewer,
 };
 use auth::role::Permission;
 use disputes::{
@@ -87,7 +85,7 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
 
 fn field(console: &Console, lang: Lang, one: &Dispute) -> String {
     let schema = console.hub.registry.latest(&one.dataset.as_str().into());
-    format!("{} · {}", console.dataset(lang, &one.dataset), name(lang, schema, &one.pointer))
+    format!("{} · {}", console.dataset(lang, &one.dataset), field_name(lang, schema, &one.pointer))
 }
 
 pub(super) fn asked_by(console: &Console, lang: Lang, who: &str) -> String {

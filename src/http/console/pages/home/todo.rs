@@ -7,8 +7,8 @@ use super::super::super::{
     Console,
     i18n::Lang,
     pages::disasters::{office, unchecked::unchecked},
-    session::Viewer,
     view::{Cell, Page, division_name, thousands},
+    viewer::Viewer,
 };
 use community::deadlines;
 use db::{Error, Store};

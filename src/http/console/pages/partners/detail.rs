@@ -15,8 +15,8 @@ use crate::{
     i18n::Lang,
     names,
     pages::controls,
-    session::Viewer,
     view::{Cell, Health, Page, format_duration, format_timestamp, show, thousands},
+    viewer::Viewer,
 };
 use api::v1::keys::{self, Key};
 use control::PauseTarget;

@@ -1,4 +1,4 @@
-//! Field-by-field comparison of a source record with each receiver's copy, and the display names of fields.
+//! Field-by-field comparison of a source record with each receiver's copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,15 +9,23 @@ use super::super::{
         Console,
         i18n::Lang,
         masked,
+        record_fields::{field_name, leaves},
         view::{Cell, Page},
     },
-    bulk_unmask::leaves,
     payload::{Payload, PayloadSide},
 };
 use model::schema::DatasetSchema;
 
+/// Controls what the comparison table shows.
+#[derive(Clone, Copy)]
+pub(super) struct ComparisonOptions {
+    /// Whether to unmask the values.
+    pub plain: bool,
+    /// Whether the record was delivered. This selects the text shown if no payload is stored.
+    pub sent: bool,
+}
+
 /// Adds the table that compares, field by field, a record's source values with the values that each partner got or would get.
-/// `plain` unmasks the values. `sent` says that the record was delivered, and selects the text shown if no payload is stored.
 pub(super) fn compare(
     console: &Console,
     lang: Lang,
@@ -25,8 +33,9 @@ pub(super) fn compare(
     schema: Option<&DatasetSchema>,
     declared: &[String],
     payloads: &[Payload],
-    (plain, sent): (bool, bool),
+    options: ComparisonOptions,
 ) -> Page {
+    let ComparisonOptions { plain, sent } = options;
     let caption = lang.t("字段对照", "Before and after, field by field");
     let mut columns: Vec<(String, BTreeMap<String, Vec<Value>>)> = Vec::new();
     for payload in payloads {
@@ -69,7 +78,7 @@ pub(super) fn compare(
             shown.collect::<Vec<_>>().join("; ").into()
         };
         let label = if plain || masked::is_safe_pointer(schema, declared, pointer) {
-            name(lang, schema, pointer)
+            field_name(lang, schema, pointer)
         } else {
             "***".to_owned()
         };
@@ -86,11 +95,4 @@ fn fields(record: &Value) -> BTreeMap<String, Vec<Value>> {
     let mut fields: BTreeMap<String, Vec<Value>> = BTreeMap::new();
     leaves(record, "", &mut |pointer, value| fields.entry(pointer.to_owned()).or_default().push(value.clone()));
     fields
-}
-
-/// Returns a field's display name: its Chinese name from the schema, or else its path.
-pub(in super::super::super) fn name(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str) -> String {
-    let field = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer));
-    let zh = field.filter(|field| lang == Lang::Zh && !field.name_zh.is_empty());
-    zh.map_or_else(|| pointer.trim_start_matches('/').to_owned(), |field| field.name_zh.clone())
 }

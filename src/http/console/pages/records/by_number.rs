@@ -3,8 +3,8 @@
 
 use crate::{
     i18n::Lang,
-    session::Viewer,
     view::{Cell, division_name},
+    viewer::Viewer,
 };
 use db::{Error, Store};
 

@@ -39,7 +39,7 @@ pub(in super::super::super) async fn answer(
         Ok(DecisionOutcome::NeedsConfirmation(page)) => show(&form.viewer, Ok(page)),
         Ok(DecisionOutcome::Done(change)) if change.is_empty() => Redirect::to("/console/reviews").into_response(),
         // Show the merge's page, where it can be undone.
-        Ok(DecisionOutcome::Done(change)) => Redirect::to(&super::super::changes::change_url(&change)).into_response(),
+        Ok(DecisionOutcome::Done(change)) => Redirect::to(&super::super::decisions::change_url(&change)).into_response(),
         Err(fault) => view::fault(&form.viewer, &fault),
     }
 }

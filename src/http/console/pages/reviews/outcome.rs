@@ -5,14 +5,19 @@ use serde_json::Value;
 
 use super::super::{
     super::{i18n::Lang, view::Cell},
-    changes::change_url,
-    decisions::review_entry_label,
+    decisions::{change_url, review_entry_label},
 };
 use db::{Error, Store};
 
 /// Returns a cell with the label of `decision` on the identity review task `id`, linked to the resulting merge if any. Searches
 /// the audit log entries of `event`, the event that raised the task, and returns `None` if none has that decision.
-pub(super) async fn outcome_cell(store: &Store, lang: Lang, [id, event, decision]: [&str; 3]) -> Result<Option<Cell>, Error> {
+pub(super) async fn outcome_cell(
+    store: &Store,
+    lang: Lang,
+    id: &str,
+    event: &str,
+    decision: &str,
+) -> Result<Option<Cell>, Error> {
     let decisions = ledger::repository::chains::decision_bodies(store, event).await?;
     let mut bodies = decisions.iter().filter_map(|body| serde_json::from_str::<Value>(body).ok());
     let Some(body) = bodies.find(|body| body["review"] == id && body["decision"] == decision) else { return Ok(None) };
@@ -36,10 +41,13 @@ mod tests {
                    VALUES ('operator', 1, 1, 'decided', 'e', '', '', '', $1, '')";
         let body = r#"{"decision":"accepted","review":"1","persons":["a","b"],"change":"m"}"#;
         store.write(sql, &[body.into()]).await.unwrap();
-        let cell = outcome_cell(&store, Lang::Zh, ["1", "e", "accepted"]).await.unwrap().unwrap();
+        let cell = outcome_cell(&store, Lang::Zh, "1", "e", "accepted").await.unwrap().unwrap();
         assert_eq!((cell.text.as_str(), cell.href.as_str()), ("认定为同一人", "/console/changes/m"));
-        for other in [["2", "e", "accepted"], ["1", "e", ""]] {
-            assert!(outcome_cell(&store, Lang::Zh, other).await.unwrap().is_none(), "another task, or a reopened one");
+        for [id, event, decision] in [["2", "e", "accepted"], ["1", "e", ""]] {
+            assert!(
+                outcome_cell(&store, Lang::Zh, id, event, decision).await.unwrap().is_none(),
+                "another task, or a reopened one"
+            );
         }
     }
 }

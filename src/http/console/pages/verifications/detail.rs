@@ -14,8 +14,8 @@ use crate::{
     error_text,
     form::SubmittedForm,
     i18n::Lang,
-    session::Viewer,
     view::{self, Cell, Form, Input, Page, division_name, format_timestamp, show},
+    viewer::Viewer,
 };
 use api::v1::keys;
 use auth::role::Permission;

@@ -1,16 +1,16 @@
 //! Data types of the console's charts. Charts are SVG rendered on the server, with their numbers also shown as text.
 
-use super::parts::Health;
+use super::health::Health;
 
 /// A bar of a bar chart. `share` is its height as a percentage of the highest bar.
-pub(super) struct Bar {
+pub(in super::super) struct Bar {
     pub name: String,
     pub value: String,
     pub share: i64,
 }
 
 /// One day's point on a line chart.
-pub(super) struct Dot {
+pub(in super::super) struct Dot {
     pub x: i64,
     pub y: i64,
     pub name: String,
@@ -18,7 +18,7 @@ pub(super) struct Dot {
 }
 
 /// A line chart of daily values, from left to right.
-pub(super) struct Curve {
+pub(in super::super) struct Curve {
     pub caption: String,
     pub dots: Vec<Dot>,
 }
@@ -44,7 +44,7 @@ impl Curve {
 }
 
 /// A tile of the map.
-pub(super) struct Tile {
+pub(in super::super) struct Tile {
     pub x: i32,
     pub y: i32,
     pub name: String,
@@ -55,7 +55,7 @@ pub(super) struct Tile {
 }
 
 /// A box in the data flow diagram.
-pub(super) struct Node {
+pub(in super::super) struct Node {
     pub x: i32,
     pub y: i32,
     pub width: i32,
@@ -66,7 +66,7 @@ pub(super) struct Node {
 }
 
 /// A connection between two boxes in the data flow diagram. Its width shows the volume.
-pub(super) struct Edge {
+pub(in super::super) struct Edge {
     pub path: String,
     /// Line width class, from 0 to 5.
     pub width: usize,
