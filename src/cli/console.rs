@@ -116,14 +116,13 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             output::say!("`{name}` is enabled");
         }
         User::Assign { name, role, division } => {
-            account::assign(&store, &crate::cli::load_checked_keys(&config, &store).await?, &name, (role, &division), &by)
-                .await?;
+            account::assign(&store, &crate::cli::load_checked_keys(&config, &store).await?, &name, role, &division, &by).await?;
             output::say!("`{name}` is {} for {division}, its sessions have ended", role.as_str());
         }
         User::Bind { name, subject } => {
             let (keys, issuer) = (crate::cli::load_checked_keys(&config, &store).await?, config.oidc.issuer.as_str());
             // Trim the subject, because lines from a file saved on Windows end in a carriage return.
-            account::bind(&store, &keys, &name, (issuer, subject.trim()), &by).await?;
+            account::bind(&store, &keys, &name, issuer, subject.trim(), &by).await?;
             output::say!("`{name}` is bound to that subject of {}, its sessions have ended", without_secrets(issuer));
         }
         User::List(format) => list(&store, format).await?,

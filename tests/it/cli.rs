@@ -139,7 +139,7 @@ fn default_config_file_documents_every_key() {
     let file: toml::Table = toml::from_str(DEFAULTS).unwrap();
     let read =
         |file| std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("src/platform/settings").join(file)).unwrap();
-    let source = read("mod.rs") + &read("sections.rs") + &read("retention.rs");
+    let source = read("lib.rs") + &read("sections.rs") + &read("retention.rs");
     // Unknown keys are rejected, so every key is a field. Check the reverse for each section's struct.
     let fields = |name: &str| -> Vec<String> {
         let body = source

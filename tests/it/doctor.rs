@@ -359,10 +359,10 @@ async fn reports_expired_untrusted_and_expiring_certificates() {
     let address = tls(&read("expired.pem"), &read("expired.key.pem")).await;
     let mut site = Site::new().await;
     site.partner_url(&format!("https://{address}/events"));
-    check(&site, "expired", "CH-8231", "certificate", "renewed").await;
+    check(&site, "expired", "CH-8231", "certificate", "renew it").await;
     site.partner_url(&format!("http://{}/events", http(0).await));
     site.replace_in_partner("${BANK_JLBANK_QUERY_URL}", &format!("https://{address}/queries"));
-    check(&site, "expired where queries go", "CH-8231", "certificate", "renewed").await;
+    check(&site, "expired where queries go", "CH-8231", "certificate", "renew it").await;
 
     let (pem, key) = (site.path("partners/soon.pem"), site.path("soon.key.pem"));
     let made = std::process::Command::new("openssl")
@@ -447,5 +447,5 @@ async fn reports_all_faults_at_once() {
     found.sort_unstable();
     assert_eq!(found, ["CH-1001", "CH-8242", "CH-8261", "CH-8271"], "{text}");
     let table = site.doctor_text(&[]).await;
-    assert!(table.contains("4 faults") && !table.contains("geheim"), "{table}");
+    assert!(table.contains("4 errors") && !table.contains("geheim"), "{table}");
 }

@@ -258,10 +258,10 @@ mod tests {
     fn the_hint_suggests_reread_only_for_readable_sources() {
         let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../adapters");
         let loaded = ["funeral", "hotline"].map(|name| Arc::new(AdapterSpec::load(&folder.join(name)).unwrap()));
-        let rereads = |system: &str| recovery_hint(system, has_source(&loaded, &folder, system)).contains("reread");
+        let rereads = |system: &str| recovery_hint(system, has_source(&loaded, &folder, system)).contains("adapter reread");
         assert_eq!(["funeral", "tekun"].map(rereads), [true; 2]);
         assert_eq!(["person-index", "community-services", "settlement", "hotline", "a-partner"].map(rereads), [false; 5]);
         assert!(recovery_hint("person-index", false).contains("partner backfill"));
-        assert!(!recovery_hint("funeral", false).contains("reread"));
+        assert!(!recovery_hint("funeral", false).contains("adapter reread"));
     }
 }

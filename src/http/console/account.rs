@@ -89,7 +89,7 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
 ///
 /// # Errors
 /// The local account or the division does not exist, or the database failed.
-pub async fn assign(store: &Store, keys: &Keys, name: &str, (role, division): (Role, &str), by: &str) -> Result<(), Fault> {
+pub async fn assign(store: &Store, keys: &Keys, name: &str, role: Role, division: &str, by: &str) -> Result<(), Fault> {
     let division = division_prefix(division)?;
     changed(change_with_audit(store, keys, name, AccountChange::Assign { role, division }, by).await)
 }
@@ -100,7 +100,7 @@ pub async fn assign(store: &Store, keys: &Keys, name: &str, (role, division): (R
 /// # Errors
 /// The issuer or subject is empty, the account is not an OIDC account, the identity already has another account, or the
 /// database failed.
-pub async fn bind(store: &Store, keys: &Keys, name: &str, (issuer, subject): (&str, &str), by: &str) -> Result<(), Fault> {
+pub async fn bind(store: &Store, keys: &Keys, name: &str, issuer: &str, subject: &str, by: &str) -> Result<(), Fault> {
     if issuer.is_empty() || subject.is_empty() {
         return Err(Fault::new(BAD_ACCOUNT, "`oidc.issuer` or the subject is empty")
             .hint("run the command with the settings of the hub, and give the `sub` of the person's tokens"));

@@ -376,7 +376,8 @@ fn projection_is_linear() {
 /// Loads the bank with one extra line in its first agreement.
 fn bank_with(line: &str) -> Agreements {
     let text = BANK.replacen("key = [\"payment_no\"]", &format!("key = [\"payment_no\"]\n{line}"), 1);
-    let text = text.replacen("name = \"吉林银行\"", "name = \"吉林银行\"\ncodes = [\"P1\", \"P2\"]", 1);
+    let codes = if line.contains("own") || line.contains("may") { "\ncodes = [\"P1\", \"P2\"]" } else { "" };
+    let text = text.replacen("name = \"吉林银行\"", &format!("name = \"吉林银行\"{codes}"), 1);
     let (_guard, dir) = folder(&[("bank-jlbank.toml", &text)]);
     Agreements::load(&dir, &keys()).unwrap()
 }

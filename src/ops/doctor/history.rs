@@ -188,8 +188,8 @@ mod tests {
     #[test]
     fn advice_states_the_space_that_archiving_saves() {
         assert!(advice(MANY_ROWS - 1).is_none());
-        assert!(advice(MANY_ROWS).unwrap().message.contains("some 276 MB"), "small sizes are shown in MB, not as 0 GB");
-        assert!(advice(90_000_000).unwrap().message.contains("some 24 GB"));
+        assert!(advice(MANY_ROWS).unwrap().message.contains("about 276 MB"), "small sizes are shown in MB, not as 0 GB");
+        assert!(advice(90_000_000).unwrap().message.contains("about 24 GB"));
     }
 
     /// Otherwise the database would grow without a warning, although retention is set.
@@ -215,7 +215,7 @@ mod tests {
         store.write(sql, &[]).await.unwrap();
         let records =
             ledger::repository::books::delivered_before(&store, clock::beginning_of("2017-07-04").unwrap()).await.unwrap();
-        assert!(advice_on_receipts(records).unwrap().message.contains("some 371 MB"));
+        assert!(advice_on_receipts(records).unwrap().message.contains("about 371 MB"));
         assert!(advice_on_receipts(records - 1).is_none());
     }
 }

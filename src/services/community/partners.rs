@@ -188,6 +188,6 @@ mod tests {
         let agreements = Agreements::load(folder.path(), &AgreementKeys::new([7; 32])).unwrap();
         let warnings = ambiguous_assignment_warnings(&agreements, time::macros::date!(2018 - 01 - 02));
         let names: Vec<_> = warnings.iter().filter_map(|warning| warning.split(" claim ").next()).collect();
-        assert_eq!(names, ["`dept-aa` and `dept-bb`", "`platform-aa` and `platform-bb`"]);
+        assert_eq!(names, ["`platform-aa` and `platform-bb`", "`dept-aa` and `dept-bb`"]);
     }
 }

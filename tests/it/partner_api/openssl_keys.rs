@@ -29,7 +29,7 @@ fn keys_round_trip_with_openssl() {
     }
     openssl(dir.path(), "genpkey -algorithm ed25519 -aes256 -pass pass:secret -out locked");
     openssl(dir.path(), "genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-384 -out other");
-    for (file, expected) in [("locked", "password"), ("other", "kind")] {
+    for (file, expected) in [("locked", "password"), ("other", "unsupported type")] {
         let fault = secret(&std::fs::read_to_string(dir.path().join(file)).unwrap().into()).map(|_| ()).unwrap_err();
         assert!(fault.message.contains(expected) && fault.hint.is_some(), "{fault}");
     }

@@ -17,10 +17,39 @@ const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill con
      stored_ids_until subject_scheme tally tally_past unit_population unrouted upgrade_step verification_appeal written_off";
 
 /// Statements, each named by a fragment, with the tables that they may scan.
-const ALLOWED_SCANS: &[(&str, &str)] = &[];
+const ALLOWED_SCANS: &[(&str, &str)] = &[
+    // Complete lists and totals, on request.
+    ("ORDER BY at DESC, id LIMIT $4", "alert"),
+    ("FROM alert GROUP BY rule, state", "alert"),
+    ("WITH stems AS MATERIALIZED", "disaster_report"),
+    ("MIN(batch_id), MAX(batch_id)", "lake_batch"),
+    ("COUNT(*), MIN(at), MAX(at) FROM dead", "dead"),
+    // Ledger verification.
+    ("FROM ledger_head UNION ALL", "ledger_checkpoint"),
+    ("FROM receipt LIMIT 1000000", "receipt"),
+    // For a database that has no tally yet.
+    ("AS what, COUNT(*) FROM arrival", "arrival"),
+    // The temporary database of a dry run or conformance test.
+    ("ORDER BY CAST(reference AS BIGINT)", "source_record"),
+    ("SELECT COUNT(*) FROM verification_earlier e", "verification_query"),
+    ("q.fault IN ('CH-6710', 'CH-6711')", "verification_query"),
+    // Benchmarks and load tests.
+    ("SELECT COUNT(*) FROM person", "person person_redirect"),
+    ("SELECT COUNT(*) FROM verification_report", "verification_report"),
+    ("WHERE state <> 'ANSWERED'", "verification_query"),
+    ("SELECT COUNT(*) FROM receipt", "receipt"),
+    ("SELECT reference, person_key FROM source_record", "source_record"),
+    ("SELECT code, COUNT(*) FROM dead GROUP BY code", "dead"),
+    ("HAVING COUNT(*) = 1) AS visits", "settlement"),
+    ("SELECT COUNT(*) FROM aid_year y", "aid_year settlement"),
+];
+
+/// The ends of statement prefixes, to which a condition is appended.
+const PREFIXES: [&str; 4] =
+    ["at FROM partner_batch", "= receipt.delivery_id", "closed_at FROM dispute", "loss FROM aid_statement"];
 
 /// Fragments of the statements whose batches are joined with few rows: the receivers of one dispute.
-const SMALL_JOINS: &[&str] = &[];
+const SMALL_JOINS: &[&str] = &["UPDATE dispute_receiver SET state = 'received'"];
 
 /// Low-cardinality columns.
 const LOW_CARDINALITY: &str =
@@ -62,7 +91,8 @@ fn is_listed(list: &[(&str, &str)], sql: &str, table: &str) -> bool {
 }
 
 fn may_be_scanned(sql: &str, table: &str) -> bool {
-    SMALL.split(' ').any(|name| name == table) || is_listed(ALLOWED_SCANS, sql, table)
+    let is_prefix = PREFIXES.iter().any(|end| sql.trim_end().ends_with(end));
+    is_prefix || SMALL.split(' ').any(|name| name == table) || is_listed(ALLOWED_SCANS, sql, table)
 }
 
 async fn names(store: &Store, which: &str) -> BTreeSet<String> {
@@ -175,12 +205,13 @@ async fn mailbox_query_skips_acknowledged_entries() {
     let rows = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) \
                 VALUES ('bank', 1, 'a', 0, '', 1), ('bank', 2, 'b', 1, 'x', 1), ('bank', 3, 'c', 1, 'x', 1)";
     store.write(rows, &[]).await.unwrap();
-    for (file, more) in [("delivery/dispatcher/mailbox/page.rs", vec![9]), ("http/api/v1/undelivered.rs", vec![0, 9, 9])] {
-        let sql = statement(file, "size > 0").replace("size > 0", &format!("abs(cursor - 2 - {}) > 0", i64::MAX));
+    for (fragment, more) in [("SELECT cursor, size, delivery_id", vec![9]), ("AND at >= $3 AND at < $4", vec![0, 9, 9])] {
+        let sql = statement("delivery/dispatcher/repository/mailbox.rs", fragment)
+            .replace("size > 0", &format!("abs(cursor - 2 - {}) > 0", i64::MAX));
         for (after, first) in [(0, 2), (2, 3)] {
             let mut args = vec![Arg::from("bank"), Arg::Int(after)];
             args.extend(more.iter().copied().map(Arg::Int));
-            assert_eq!(store.read(&sql, &args).await.unwrap()[0].int(0), first, "{file}");
+            assert_eq!(store.read(&sql, &args).await.unwrap()[0].int(0), first, "{fragment}");
         }
     }
 }

@@ -71,7 +71,7 @@ async fn file_lookup_by_digest_or_name_uses_the_index() {
     for system in ["first", "second"] {
         store.write(files, &[system.into()]).await.unwrap();
         for (fragment, value) in [("SELECT file FROM", "d7"), ("SELECT digest FROM", "f7")] {
-            let sql = statement("ingest/sources/file/state.rs", fragment);
+            let sql = statement("ingest/sources/repository/history.rs", fragment);
             assert_eq!(max_rows(&store, &sql, &[system.into(), "CARD".into(), value.into()]).await, 1, "{system}: {sql}");
         }
         store.write("ANALYZE file_seen", &[]).await.unwrap();
@@ -173,7 +173,7 @@ async fn first_households_are_found_by_member_key() {
         tx.execute(&format!("SET LOCAL enable_{method} = off"), &[]).await.unwrap();
     }
     for fragment in ["own AS", "near AS"] {
-        let sql = format!("EXPLAIN (ANALYZE, TIMING OFF) {}", statement("services/settlement/eligibility.rs", fragment));
+        let sql = format!("EXPLAIN (ANALYZE, TIMING OFF) {}", statement("services/settlement/repository/records.rs", fragment));
         assert!(max_rows_in_plan(&tx.read(&sql, &[Arg::rows(["h7"])]).await.unwrap()) < 100, "{sql}");
     }
 }

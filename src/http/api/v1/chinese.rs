@@ -289,7 +289,7 @@ mod tests {
     /// A new error detail needs a Chinese translation.
     #[test]
     fn every_api_error_detail_has_a_chinese_translation() {
-        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("api/v1");
+        let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("v1");
         let mut count = 0;
         let files = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
         for file in files.filter(|path| path.extension().is_some_and(|end| end == "rs")) {

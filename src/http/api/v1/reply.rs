@@ -45,7 +45,7 @@ pub(super) fn to_wire<T: Serialize + DeserializeOwned>(value: &Value) -> Result<
     let name = std::any::type_name::<T>();
     // Do not log the serde error, because it may quote a value.
     let body = T::deserialize(value).map_err(|_| {
-        tracing::error!(code = %BROKEN.code, body = name, "a response does not match the API description");
+        tracing::error!(code = %BROKEN.code, object = name, "a response does not match the API description");
         Problem::from(BROKEN)
     })?;
     debug_assert!(json!(body) == *value, "{name} changes the JSON of its service");

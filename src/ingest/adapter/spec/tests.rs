@@ -108,9 +108,9 @@ fn reports_every_error_with_its_line() {
         (PROGRAM_INVALID, Some(1)),
     ];
     assert_eq!(found, expected, "{faults:#?}");
-    assert_eq!(faults[0].expected.as_deref(), Some("`ignore`"));
-    assert_eq!(faults[1].expected.as_deref(), Some("`owner`"));
-    assert_eq!(faults[4].expected.as_deref(), Some("`file`"));
+    assert_eq!(faults[0].hint.as_deref(), Some("did you mean `ignore`?"));
+    assert_eq!(faults[1].hint.as_deref(), Some("did you mean `owner`?"));
+    assert_eq!(faults[4].hint.as_deref(), Some("did you mean `file`?"));
     assert!(
         faults[0].place.file.as_deref().unwrap().ends_with("adapter.toml")
             && faults[7].place.file.as_deref().unwrap().ends_with("hh.vrl")

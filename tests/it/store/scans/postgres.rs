@@ -6,10 +6,16 @@ use db::Backend;
 use super::{Db, LOW_CARDINALITY, SMALL, all_statements, is_listed, may_be_scanned};
 
 /// Statements with tables that are scanned only in a generic plan, which expects a range condition to match a third of all rows.
-const BOUNDED: &[(&str, &str)] = &[];
+const BOUNDED: &[(&str, &str)] = &[
+    ("FROM identity_event e CROSS JOIN service_matter m", "service_matter"),
+    ("FROM latest WHERE records > 0 AND records < $1", "latest"),
+];
 
 /// Further statements with tables that they may scan.
-const ALLOWED_SCANS: &[(&str, &str)] = &[];
+const ALLOWED_SCANS: &[(&str, &str)] = &[
+    // Runs before the ledger is archived, and scans only if there are very many parked records.
+    ("WHERE parked > 0 AND open > parked", "arrival"),
+];
 
 const SETTINGS: [&str; 6] = [
     "jit = off",
