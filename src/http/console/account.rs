@@ -228,16 +228,12 @@ mod tests {
         for (name, division, is_done) in
             [("wang.fang", "220105", true), ("wang.fang", "999999", false), ("nobody", "220105", false)]
         {
-            assert_eq!(
-                assign(&store, &keys, name, (Role::Auditor, division), "root").await.is_ok(),
-                is_done,
-                "{name} {division}"
-            );
+            assert_eq!(assign(&store, &keys, name, Role::Auditor, division, "root").await.is_ok(), is_done, "{name} {division}");
         }
         let account = list(&store).await.unwrap().remove(0);
         assert_eq!((account.role.as_str(), account.division.as_str()), ("auditor", "220105"));
         assert!(store.read("SELECT name FROM console_session", &[]).await.unwrap().is_empty());
-        assign(&store, &keys, "wang.fang", (Role::Auditor, "220000"), "root").await.unwrap();
+        assign(&store, &keys, "wang.fang", Role::Auditor, "220000", "root").await.unwrap();
         assert_eq!(list(&store).await.unwrap()[0].division, "", "the same as for an account created for the province");
     }
 

@@ -120,7 +120,7 @@ mod tests {
             let user = OidcUser { name: name.to_owned(), role: Role::Viewer, division: Some(String::new()), origin };
             provision(&store, &keys, &user).await
         };
-        let bind = async |name: &str, subject: &str| account::bind(&store, &keys, name, ("new", subject), "root").await;
+        let bind = async |name: &str, subject: &str| account::bind(&store, &keys, name, "new", subject, "root").await;
         enter("li.wei", "old", "1").await.unwrap();
         enter("wang.fang", "old", "2").await.unwrap();
         session::begin(&store, "li.wei", "s", String::new()).await.unwrap();

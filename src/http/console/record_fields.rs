@@ -21,4 +21,3 @@ pub(super) fn leaves(value: &Value, pointer: &str, each: &mut dyn FnMut(&str, &V
         value => each(pointer, value),
     }
 }
-

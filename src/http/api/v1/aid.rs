@@ -14,7 +14,7 @@ use serde_json::{Map, Value};
 use super::{
     Api, Caller, Reply, RequestBody, page,
     problem::{AID_ASKED_OFTEN, BODY, CONFLICT, INVALID, KINDS, NOT_ALLOWED, Problem, UNAVAILABLE},
-    strict, to_wire, wire,
+    strict, wire,
 };
 use server::methods::{get, post};
 use settlement::{
@@ -114,7 +114,7 @@ async fn handle<T: Serialize + DeserializeOwned>(
     // Return 201 only if this request created something, not for a repeat or a read.
     let created = matches!(call, InstitutionCall::Register | InstitutionCall::Settle | InstitutionCall::Reverse)
         && answer["repeated"] == false;
-    Ok(Reply::new(if created { StatusCode::CREATED } else { StatusCode::OK }, to_wire(&answer)?))
+    Ok(Reply::from_service(if created { StatusCode::CREATED } else { StatusCode::OK }, answer))
 }
 
 /// Checks that the caller may still settle for the institution named in the request body `bytes`. Called before the response

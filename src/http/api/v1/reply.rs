@@ -1,5 +1,7 @@
 //! Typed success responses. The body type in a handler's signature is the one that the OpenAPI document shows.
 
+use std::marker::PhantomData;
+
 use axum::{
     Json,
     http::{HeaderMap, HeaderName, HeaderValue, StatusCode},
@@ -14,12 +16,24 @@ use super::problem::{BROKEN, Problem};
 pub struct Reply<T> {
     status: StatusCode,
     headers: HeaderMap,
-    body: T,
+    /// A `Value` sorts its keys, so the bytes and the ETag do not depend on the order of a struct's fields.
+    body: Value,
+    documented_as: PhantomData<fn() -> T>,
 }
 
-impl<T> Reply<T> {
+impl<T: Serialize> Reply<T> {
     pub(super) fn new(status: StatusCode, body: T) -> Self {
-        Self { status, headers: HeaderMap::new(), body }
+        Self { status, headers: HeaderMap::new(), body: json!(body), documented_as: PhantomData }
+    }
+
+    /// Sends a service's JSON unchanged. The service may already have committed a payment, so a body that differs from `T` must
+    /// not turn its result into an error. Debug builds check that it does not differ.
+    pub(super) fn from_service(status: StatusCode, body: Value) -> Self
+    where
+        T: DeserializeOwned,
+    {
+        debug_assert!(to_wire::<T>(&body).is_ok(), "the JSON of a service is not a {}", std::any::type_name::<T>());
+        Self { status, headers: HeaderMap::new(), body, documented_as: PhantomData }
     }
 
     pub(super) fn ok(body: T) -> Self {
@@ -32,10 +46,9 @@ impl<T> Reply<T> {
     }
 }
 
-impl<T: Serialize> IntoResponse for Reply<T> {
+impl<T> IntoResponse for Reply<T> {
     fn into_response(self) -> Response {
-        // A `Value` sorts its keys, so the bytes and the ETag do not depend on the order of a struct's fields.
-        (self.status, self.headers, Json(json!(self.body))).into_response()
+        (self.status, self.headers, Json(self.body)).into_response()
     }
 }
 

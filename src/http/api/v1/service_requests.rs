@@ -13,7 +13,7 @@ use super::{
     matters::{MAX_CLOCK_AHEAD_MS, to_problem},
     page,
     problem::{INVALID, NOT_ALLOWED, NOT_FOUND, Problem},
-    to_wire, wire,
+    wire,
 };
 use adapter::event::EventMaker;
 use community::{
@@ -172,7 +172,7 @@ pub async fn show(
         response["result"] = result;
         response["deliveryid"] = json!(delivery.as_str());
     }
-    Ok(Reply::ok(to_wire(&response)?))
+    Ok(Reply::from_service(StatusCode::OK, response))
 }
 
 /// Handles `POST /v1/service-requests/{id}/evaluation`: stores the citizen's score and comment on the handling of a service

@@ -52,4 +52,3 @@ pub(super) fn answer(viewer: &Viewer, result: Result<(), Fault>) -> Response {
         Err(fault) => view::fault(viewer, &fault),
     }
 }
-
