@@ -69,7 +69,7 @@ fn migrate_plan_changes_nothing() {
     expect(0, &["migrate", "--data", data]);
     assert_eq!(states(&plan()), BTreeSet::from(["applied".to_owned()]));
     let text = expect(0, &["migrate", "plan", "--data", data]).stdout;
-    assert!(text.contains("\n0 of "), "{text}");
+    assert!(text.contains("would apply 0 of "), "{text}");
 }
 
 #[test]

@@ -168,7 +168,7 @@ async fn source_database_is_verified_with_the_ca_in_its_url() {
     sqlx::raw_sql(table).execute(&pool).await.unwrap();
     let table = ["--table", "T_RZ"];
     let refused = draft(dir.path(), &address("other-ca.pem"), &table, None).unwrap_err();
-    assert!(refused.contains("not accepted: UnknownIssuer"), "{refused}");
+    assert!(refused.contains("was rejected: UnknownIssuer"), "{refused}");
     draft(dir.path(), &address("server-ca.pem"), &table, None).unwrap();
 }
 
@@ -210,7 +210,7 @@ async fn source_api_is_verified_with_ssl_cert_file() {
         let done = tokio::task::spawn_blocking(move || doctor.output()).await.unwrap().unwrap();
         let report = String::from_utf8_lossy(&done.stdout);
         assert_eq!(
-            (report.contains(" opens\""), report.contains("server is not trusted")),
+            (report.contains(" accepts connections\""), report.contains("server is not trusted")),
             (is_trusted, !is_trusted),
             "{report}"
         );

@@ -23,7 +23,7 @@ async fn gap_is_written_off_once_and_hides_no_later_gap() {
     let write_off = |code, reason: &str| run(code, &["books", "write-off", "toy", "--date", DAY, "--by", "", "--reason", reason]);
     count_at_source(&store, 5).await;
     assert!(!run(1, &["books"]).stdout.contains("lost"));
-    assert!(write_off(1, "restored").stderr.contains("no hub runs"));
+    assert!(write_off(1, "restored").stderr.contains("no hub is running"));
     runs_with(&store, &keys).await;
     write_off(2, " ");
     assert!(write_off(0, "restored").stdout.starts_with("5 records"));

@@ -36,7 +36,7 @@ async fn long_retry_after_pauses_only_that_path() {
     let (fixture, options) =
         (Fixture::new().await, format!("kind = 'http_pull'\nbase = '{base}'").parse::<toml::Table>().unwrap());
     let start = Position::default();
-    for expected in ["5 times", "in 60 min"] {
+    for expected in ["5 attempts", "in 60 min"] {
         // Reopen the sources each time, as a reread does.
         let mut sources =
             sources::open(&System::from("sample"), &options, &["closed", "open"].map(object), &fixture.context).unwrap();
