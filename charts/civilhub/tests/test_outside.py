@@ -60,7 +60,7 @@ class Hosts(unittest.TestCase):
             self.assertEqual({service(render(scenario), PARTNERS, route) for route in routes(*PUSH)}, {"intake"}, scenario)
 
     def test_partners_reach_nothing_else(self) -> None:
-        others = routes("src/roles/routes/**/*.rs") - routes(*API)
+        others = routes("src/http/api/**/*.rs", "src/http/console/**/*.rs") - routes(*API)
         self.assertLessEqual({"/", "/metrics", "/readyz", "/v1/status", "/console", "/console/login"}, others)
         for scenario in (*self.SCENARIOS, "tls", "sandbox"):
             host = next(host for host, path, _ in places(render(scenario)) if path == "/soap")
@@ -70,7 +70,7 @@ class Hosts(unittest.TestCase):
         console = routes("src/http/console/**/*.rs")
         self.assertGreater(len(console), 30)
         for scenario in self.SCENARIOS:
-            reached = {r for r in routes("src/roles/routes/**/*.rs", *API, *PUSH) if service(render(scenario), OFFICERS, r)}
+            reached = {r for r in routes("src/http/api/**/*.rs", "src/http/console/**/*.rs", *API, *PUSH) if service(render(scenario), OFFICERS, r)}
             self.assertEqual(reached, console, scenario)
 
     def test_nobody_is_served_unless_asked_for(self) -> None:
