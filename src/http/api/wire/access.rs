@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 #[schemars(extend("example" = { "public_key": "ed25519:JrQLj5P/89iXES9+vFgrIy29clF9CC/oPPsw3c5D0bs=" }))]
 pub struct NewKey {
-    /// ed25519:, ecdsa-p256-sha256: or sm2-sm3: and base64, or PEM
+    /// The public key, either in PEM or in base64 with the prefix `ed25519:`, `ecdsa-p256-sha256:` or `sm2-sm3:`.
     pub public_key: String,
 }
 
@@ -17,17 +17,17 @@ pub struct NewKey {
     "added_at": "2017-07-03T09:00:00+08:00", "valid_to": null, "valid": true, "in_use": false,
 }))]
 pub struct Key {
-    /// as signatures name it
+    /// The value to use as the `keyid` parameter of a request signature: `<partner>/<serial>`.
     pub keyid: String,
     pub serial: i64,
     pub public_key: String,
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub added_at: Option<String>,
-    /// null: without an end
+    /// When the key expires. Null if it has no expiry.
     #[schemars(extend("format" = "date-time"))]
     pub valid_to: Option<String>,
     pub valid: bool,
-    /// this request was signed with it
+    /// True if the current request was signed with this key.
     pub in_use: bool,
 }
 
@@ -66,7 +66,7 @@ pub struct Endpoint {
     pub kind: String,
     pub url: Option<String>,
     pub state: String,
-    /// check webhook-signature with these
+    /// The public keys for verifying the `webhook-signature` header.
     pub public_keys: Vec<String>,
 }
 
@@ -89,7 +89,7 @@ pub struct EndpointList {
 pub struct Range {
     #[schemars(extend("format" = "date-time"))]
     pub from: String,
-    /// not included
+    /// The end of the time range (exclusive).
     #[schemars(extend("format" = "date-time"))]
     pub to: String,
 }
@@ -98,27 +98,27 @@ pub struct Range {
 #[schemars(extend("example" = { "id": "rp_3f2a", "deliveries": 12, "expired": false, "more": false, "next_from": null }))]
 pub struct Replay {
     pub id: String,
-    /// how many are sent again
+    /// The number of deliveries that will be sent again.
     pub deliveries: i64,
-    /// the range also has deliveries older than seven days, whose copies are no longer kept
+    /// True if the range includes deliveries older than seven days. These are no longer stored and are not sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub expired: Option<bool>,
-    /// there are more: ask for them with `next_from` as `from`
+    /// True if the range has more deliveries. To replay them, repeat the request with `next_from` as `from`.
     pub more: bool,
-    /// where the rest begins; null: there is none
+    /// The start of the part of the range that is still to be replayed. Null if nothing remains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("format" = "date-time"))]
     pub next_from: Option<Option<String>>,
 }
 
-/// One of `event`, `outcome`, `forward`, or `bank` with `manner`
+/// An action to simulate in the sandbox. Set exactly one of `event`, `outcome`, `forward`, or `bank` together with `manner`.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("minProperties" = 1, "maxProperties" = 2))]
 #[schemars(extend("example" = { "outcome": "mismatch" }))]
 pub struct Trigger {
-    /// a dataset of your agreements
+    /// The dataset for which to generate an event. One of your agreements must cover it.
     #[serde(default)]
     #[schemars(with = "String")]
     pub event: Option<String>,
@@ -127,7 +127,7 @@ pub struct Trigger {
         "found", "none", "mismatch", "stranger", "foreign", "away", "slow", "refused", "late", "junk",
     ]))]
     pub outcome: Option<String>,
-    /// moves the clock of the sandbox: 3d, 2h
+    /// Advances the sandbox clock by this duration, for example `3d` or `2h`.
     #[serde(default)]
     #[schemars(with = "String")]
     pub forward: Option<String>,
@@ -142,7 +142,7 @@ pub struct Trigger {
 #[derive(Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("example" = { "request_no": "tr_3f2a", "queries": 17 }))]
 pub struct Triggered {
-    /// id of the event
+    /// The ID of the generated event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub event: Option<String>,

@@ -14,7 +14,7 @@ use super::{
 #[schemars(extend("example" = { "id_number": "220171197001010053", "date": "2017-07-03" }))]
 pub struct EligibilityQuestion {
     pub id_number: String,
-    /// `admit_date` if it is not given, else today
+    /// The date for which to check eligibility. Defaults to `admit_date`, or to today if that is also absent.
     #[serde(default)]
     #[schemars(with = "String", extend("format" = "date"))]
     pub date: Option<String>,
@@ -34,15 +34,15 @@ pub struct EligibilityQuestion {
 }))]
 pub struct Eligibility {
     pub eligible: bool,
-    /// not for pharmacies
+    /// The person's assistance category. Not returned to pharmacies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub category: Option<String>,
-    /// masked; not for pharmacies
+    /// The person's name, masked. Not returned to pharmacies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub name: Option<String>,
-    /// why not
+    /// The reason why the person is not eligible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub reason: Option<String>,
@@ -50,9 +50,9 @@ pub struct Eligibility {
     pub date: String,
     /// the same for the same records
     pub snapshot: String,
-    /// since the records were read
+    /// The age of this result in seconds. Results are cached for up to 60 seconds.
     pub age_seconds: i64,
-    /// by service; one without a cap is not there
+    /// The remaining amount of the annual assistance cap, by service. Services without a cap are omitted.
     pub cap_left: BTreeMap<String, Money>,
 }
 
@@ -61,7 +61,7 @@ pub struct Eligibility {
     "visit_no": "Z1", "id_number": "220171197001010053", "service": "inpatient", "admit_date": "2017-07-03", "icd10": "I63.9",
 }))]
 pub struct Admission {
-    /// a number of the visit, not of the patient
+    /// Your identifier for this visit. It must identify the visit, not the patient.
     #[schemars(extend("maxLength" = 30, "pattern" = "^[A-Za-z0-9-]+$"))]
     pub visit_no: String,
     pub id_number: String,
@@ -69,11 +69,11 @@ pub struct Admission {
     pub service: String,
     #[schemars(extend("format" = "date"))]
     pub admit_date: String,
-    /// ICD-10, of inpatients
+    /// The ICD-10 diagnosis code, for inpatients.
     #[serde(default)]
     #[schemars(with = "String")]
     pub icd10: Option<String>,
-    /// 310, 390, 391, 392 or 000
+    /// The medical insurance type code: 310, 390, 391, 392 or 000.
     #[serde(default)]
     #[schemars(with = "String")]
     pub insurance_type: Option<String>,
@@ -96,17 +96,18 @@ pub struct Visit {
     pub service: String,
     #[schemars(extend("format" = "date"))]
     pub admit_date: String,
-    /// not for pharmacies
+    /// The patient's assistance category. Not returned to pharmacies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub category: Option<String>,
-    /// the records that the category stands on
+    /// A digest of the records from which the assistance category was determined.
     pub snapshot: Prebuilt<String>,
-    /// it was there before
+    /// True if the visit was already registered.
     pub repeated: bool,
 }
 
-/// For whom the call is. A key of one institution may send no body, null or an empty object
+/// Selects the institution for which the call is made. If your key acts for only one institution, the body may be absent, null or
+/// an empty object.
 #[derive(JsonSchema)]
 #[schemars(extend("example" = { "institution": "220171H00001" }))]
 pub struct OwnInstitution {
@@ -132,7 +133,7 @@ pub struct CancelledVisit {
 pub struct VisitBill {
     pub visit_no: String,
     pub total: Amount,
-    /// of the total what the basic insurance looks at
+    /// The part of `total` that is within the scope of basic medical insurance.
     pub in_scope: Amount,
     #[serde(default)]
     #[schemars(with = "Amount")]
@@ -149,11 +150,12 @@ pub struct VisitBill {
     #[serde(default)]
     #[schemars(with = "Amount")]
     pub special_pay: Option<Amount>,
-    /// of the settlements of the visit, 1 if it is not given; a new one only after a reversal
+    /// The sequence number of this settlement within the visit. Defaults to 1. Use a new number only after a reversal, never for
+    /// a retry.
     #[serde(default)]
     #[schemars(with = "i64", extend("minimum" = 1))]
     pub seq: Option<i64>,
-    /// of outpatients and buyers, who need no registration
+    /// The patient's ID number. Send it for outpatients and pharmacy customers, whose visits need no prior registration.
     #[serde(default)]
     #[schemars(with = "String")]
     pub id_number: Option<String>,
@@ -169,19 +171,19 @@ pub struct VisitBill {
     #[serde(default)]
     #[schemars(with = "String", extend("format" = "date"))]
     pub discharge_date: Option<String>,
-    /// ICD-10, of inpatients
+    /// The ICD-10 diagnosis code, for inpatients.
     #[serde(default)]
     #[schemars(with = "String")]
     pub icd10: Option<String>,
-    /// 310, 390, 391, 392 or 000
+    /// The medical insurance type code: 310, 390, 391, 392 or 000.
     #[serde(default)]
     #[schemars(with = "String")]
     pub insurance_type: Option<String>,
-    /// as the pre-settlement said; not looked at
+    /// The assistance amount from the pre-settlement. The hub ignores this value.
     #[serde(default)]
     #[schemars(with = "Amount")]
     pub aid_pay: Option<Amount>,
-    /// as the pre-settlement said; not looked at
+    /// The patient's share from the pre-settlement. The hub ignores this value.
     #[serde(default)]
     #[schemars(with = "Amount")]
     pub personal_pay: Option<Amount>,
@@ -198,29 +200,29 @@ pub struct VisitBill {
 }))]
 pub struct Quote {
     pub visit_no: String,
-    /// by which the settlement is asked for: institution-visit_no-seq
+    /// The idempotency key by which you can look up the settlement: `institution-visit_no-seq`.
     pub idem_key: String,
     #[schemars(extend("enum" = ["PRESETTLED"]))]
     pub state: String,
     pub aid_pay: Money,
-    /// what the patient pays
+    /// The amount that the patient pays.
     pub personal_pay: Money,
     pub policy_version: String,
-    /// the cap of the year has cut the aid
+    /// True if the annual cap reduced the assistance amount.
     pub capped: bool,
-    /// cap of the year; not for pharmacies
+    /// The annual assistance cap. Not returned to pharmacies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Money")]
     pub rule_cap: Option<Money>,
 }
 
-/// CLEARED: it is paid
+/// The status of a settlement. `CLEARED` means that it has been paid.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("enum" = ["SETTLED", "RECONCILED", "CLEARED", "REVERSED"]))]
 #[schemars(extend("example" = "SETTLED"))]
 pub struct SettlementStatus(pub String);
 
-/// A settlement, or with negative amounts its reversal
+/// A settlement, or the reversal of a settlement. A reversal has negative amounts.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("example" = {
     "settle_no": "JS201707033f2a9c1e", "idem_key": "220171H00001-Z1-1", "institution": "220171H00001", "status": "SETTLED",
@@ -228,7 +230,7 @@ pub struct SettlementStatus(pub String);
 }))]
 pub struct Settlement {
     pub settle_no: String,
-    /// institution-visit_no-seq
+    /// The idempotency key of the settlement: `institution-visit_no-seq`. The key of a reversal has the suffix `-R`.
     pub idem_key: String,
     pub institution: String,
     pub status: SettlementStatus,
@@ -237,11 +239,11 @@ pub struct Settlement {
     pub personal_pay: Money,
     #[schemars(extend("format" = "date"))]
     pub settled_on: String,
-    /// of a reversal: the settlement that it takes back
+    /// For a reversal, the settlement that it reverses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub reverses: Option<String>,
-    /// it was there before: nothing was done a second time
+    /// True if this settlement or reversal already existed. It was not processed a second time.
     pub repeated: bool,
 }
 
@@ -265,11 +267,11 @@ pub struct Reversal {
 pub struct ExpenseLines {
     #[schemars(extend("minItems" = 1, "maxItems" = 5000))]
     pub lines: Vec<ExpenseLine>,
-    /// number of the first line of this piece, 1 if it is not given
+    /// When lines are uploaded in several chunks, the number of the first line in this chunk. Defaults to 1.
     #[serde(default)]
     #[schemars(with = "i64", extend("minimum" = 1))]
     pub first: Option<i64>,
-    /// another piece follows
+    /// True if another chunk of lines follows.
     #[serde(default)]
     #[schemars(with = "bool")]
     pub more: Option<bool>,
@@ -302,7 +304,7 @@ pub struct LinesTaken {
     pub settle_no: String,
     pub lines: i64,
     pub sum: Money,
-    /// of the settlement
+    /// The total amount of the settlement.
     pub total: Money,
     pub complete: bool,
 }

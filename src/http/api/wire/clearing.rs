@@ -44,7 +44,8 @@ pub struct DayLine {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub reverses: Option<String>,
-    /// what the comparison said: MATCH, HUB_ONLY, SITE_ONLY, AMOUNT_DIFF, STATUS_DIFF, or nothing yet
+    /// The reconciliation result: `MATCH`, `HUB_ONLY`, `SITE_ONLY`, `AMOUNT_DIFF` or `STATUS_DIFF`. Empty if there is no result
+    /// yet.
     pub recon: String,
 }
 
@@ -63,7 +64,7 @@ pub struct OwnDay {
 pub struct OwnLine {
     pub idem_key: String,
     pub aid_pay: Amount,
-    /// SETTLED or REVERSED
+    /// The status of the line in your records: `SETTLED` or `REVERSED`.
     pub status: String,
 }
 
@@ -85,9 +86,9 @@ pub struct DayReport {
     pub site_lines: i64,
     pub hub_aid: Money,
     pub site_aid: Money,
-    /// how many lines, by Comparison
+    /// The number of lines for each reconciliation result. The keys are `Comparison` values.
     pub results: BTreeMap<String, i64>,
-    /// what differs and was not decided
+    /// The lines that differ between your records and the hub's, and on which no decision has been made.
     pub differences: Vec<DifferentLine>,
 }
 
@@ -147,16 +148,16 @@ pub struct Statement {
     #[schemars(extend("enum" = ["ISSUED", "CONFIRMED", "APPROVED", "CLEARED"]))]
     pub state: String,
     pub institution: String,
-    /// the one that pays, six digits
+    /// The six-digit division code of the paying county.
     pub county: String,
     pub lines: i64,
     pub aid: Money,
-    /// taken back of earlier statements
+    /// Adjustments that take back amounts from earlier statements.
     pub adjusted: Money,
-    /// what pharmacies gave without a line and the policy does not
+    /// Assistance that pharmacies granted in offline sales beyond what the policy allows. The county bears this amount.
     pub loss: Money,
     pub payable: Money,
-    /// lines that wait for a later statement
+    /// The number of lines deferred to a later statement.
     pub waiting: i64,
     pub waiting_aid: Money,
 }
@@ -174,6 +175,6 @@ pub struct Statement {
 }))]
 pub struct StatementList {
     pub statements: Vec<Statement>,
-    /// `after` of the next page; null: this is the last
+    /// The pagination cursor. Pass it as `after` to get the next page. Null on the last page.
     pub next: Option<String>,
 }

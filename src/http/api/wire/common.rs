@@ -4,13 +4,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// yuan with two decimals
+/// An amount in yuan, as a string with two decimal places.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("pattern" = "^-?[0-9]+\\.[0-9]{2}$"))]
 #[schemars(extend("example" = "480.00"))]
 pub struct Money(pub String);
 
-/// yuan; a text with two decimals is the safest form
+/// An amount in yuan, as a string or a number. A string with two decimal places is recommended.
 #[derive(JsonSchema)]
 #[schemars(extend("type" = ["string", "number"]))]
 #[schemars(extend("example" = "12345.67"))]
@@ -28,13 +28,13 @@ pub struct Words {
 #[schemars(extend("example" = { "name": "王建国", "id_type": "01", "id_number": "220171197001010053" }))]
 pub struct Person {
     pub name: String,
-    /// 01, a resident identity card, if it is not given
+    /// The type of identity document. Defaults to `01`, the resident identity card.
     #[serde(default = "resident_card")]
     pub id_type: String,
     pub id_number: String,
 }
 
-/// What is wrong with one input
+/// An error in one input item.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("example" = {
     "code": "CH-7215", "message": "a field has an invalid value", "pointer": "/sales/0/seq", "expected": "a positive integer",
@@ -42,7 +42,7 @@ pub struct Person {
 pub struct Fault {
     pub code: String,
     pub message: String,
-    /// JSON pointer to the place
+    /// A JSON Pointer to the invalid value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub pointer: Option<String>,
@@ -63,7 +63,7 @@ pub struct Fault {
     pub column: Option<String>,
 }
 
-/// An error after RFC 9457
+/// An error response in the format of RFC 9457 (Problem Details).
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("example" = {
     "type": "/v1/meta/errors#CH-6641", "title": "Not Found", "status": 404, "detail": "the resource does not exist",
@@ -72,27 +72,27 @@ pub struct Fault {
     "retryable": false, "trace_id": "4bf92f3577b34da6a3ce929d0e0e4736",
 }))]
 pub struct Problem {
-    /// where the error is explained
+    /// A URI reference to the documentation of this error.
     #[serde(rename = "type")]
     pub kind: String,
     #[schemars(with = "String")]
     pub title: Option<String>,
     pub status: i64,
     pub detail: String,
-    /// one of /v1/meta/errors; later versions have more
+    /// The error code, as listed at `/v1/meta/errors`. Later versions may add codes.
     pub code: String,
-    /// JSON pointer to the place in the body, or /query, /path
+    /// The location of the error: a JSON Pointer into the request body, or `/query` or `/path` for an error in the URL.
     pub pointer: Option<String>,
     pub message: Words,
-    /// what to do about it
+    /// Advice on how to resolve the error.
     pub hint: String,
-    /// the same in Chinese
+    /// `detail` and `hint` in Chinese.
     pub zh: ChineseText,
     /// the same request may succeed later
     pub retryable: bool,
-    /// give it when you ask about this request
+    /// The trace ID of the request. Quote it when you ask for support.
     pub trace_id: String,
-    /// of a signature that does not fit: the text that was checked
+    /// If signature verification failed, the signature base (RFC 9421) that the hub computed. Compare it with yours.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub signature_base: Option<String>,

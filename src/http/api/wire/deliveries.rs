@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::conversion::Prebuilt;
 
-/// One that was delivered has `delivered_at` and `receipt`, any other `state` and `since`
+/// The delivery of one event to you. A completed delivery has `delivered_at` and `receipt`. Any other has `state` and `since`.
 #[derive(Default, Serialize, JsonSchema)]
 #[schemars(extend("example" = {
     "id": "b7f0", "delivered_at": "2017-07-10T09:00:00+08:00", "receipt": "204", "dataset": "assistance-payment",
@@ -13,38 +13,40 @@ use super::conversion::Prebuilt;
 }))]
 pub struct Delivery {
     pub id: String,
-    /// its copy is kept, or it can go on its way again
+    /// True if you can request a resend: the hub still stores a copy of the event, or the delivery is dead-lettered and can be
+    /// retried.
     pub resendable: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dataset: Option<Option<String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub delivered_at: Option<String>,
-    /// what the receiver answered
+    /// The receipt recorded for the delivery, for example the HTTP status that your webhook returned.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub receipt: Option<String>,
-    /// of one that has not come through
+    /// The state of an incomplete delivery. `refused`: you rejected it. `parked`: it was dead-lettered for another reason.
+    /// `waiting`: you have not acknowledged it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("enum" = ["refused", "parked", "waiting"]))]
     pub state: Option<String>,
-    /// since when it is in this state
+    /// When the delivery entered its current `state`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub since: Option<String>,
-    /// why it is set aside
+    /// The error code with which the delivery was dead-lettered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub code: Option<String>,
-    /// its place in the mailbox
+    /// The cursor of the delivery in your mailbox (`/v1/events`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "i64", extend("x-int64" = true))]
     pub cursor: Option<i64>,
-    /// the oldest first; of one delivery alone, not in lists
+    /// The resend requests for this delivery, oldest first. Omitted in list responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Vec<ResendLine>")]
     pub resends: Option<Vec<ResendLine>>,
-    /// beside `resends`: `after` of their next page; null: this is the last
+    /// The pagination cursor for `resends`. Pass it as `after` to get their next page. Null on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<Option<String>>,
 }
@@ -71,9 +73,9 @@ pub struct ResendLine {
 }))]
 pub struct DeliveryList {
     pub deliveries: Vec<Delivery>,
-    /// `after` of the next page; null: this is the last
+    /// The pagination cursor. Pass it as `after` to get the next page. Null on the last page.
     pub next: Option<String>,
-    /// with `state=waiting`: what is still in the hub's queue
+    /// The number of deliveries still in the hub's queue for you. Returned only for `state=waiting`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queued: Option<Option<i64>>,
 }
@@ -96,10 +98,10 @@ pub struct Manifest {
     pub dataset: String,
     #[schemars(extend("minimum" = 0))]
     pub rows: u64,
-    /// of the file
+    /// The SHA-256 digest of the batch file, in hexadecimal.
     #[schemars(extend("pattern" = "^[0-9a-fA-F]{64}$"))]
     pub sha256: String,
-    /// of the file
+    /// The SM3 digest of the batch file, in hexadecimal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("pattern" = "^[0-9a-fA-F]{64}$"))]
     pub sm3: Option<String>,
@@ -119,24 +121,24 @@ pub struct Batch {
     pub manifest: Prebuilt<Manifest>,
     #[schemars(extend("enum" = ["announced", "accepted", "refused", "handed over"]))]
     pub state: String,
-    /// the first hundred
+    /// The validation errors in the file, limited to the first 100.
     pub faults: Prebuilt<Vec<RowFault>>,
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub announced_at: Option<String>,
-    /// where the file goes
+    /// The path to which you upload the file with `PUT`.
     pub upload: String,
 }
 
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("example" = { "row": 2, "message": "the line is not JSON" }))]
 pub struct RowFault {
-    /// from 1
+    /// The row number, starting at 1.
     pub row: i64,
     pub message: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub code: Option<String>,
-    /// JSON pointer into the record
+    /// A JSON Pointer to the invalid value within the row's record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pointer: Option<Option<String>>,
 }
@@ -158,7 +160,7 @@ pub struct RowFault {
 }))]
 pub struct BatchList {
     pub batches: Vec<Batch>,
-    /// `after` of the next page; null: this is the last
+    /// The pagination cursor. Pass it as `after` to get the next page. Null on the last page.
     pub next: Option<String>,
 }
 
@@ -178,7 +180,7 @@ pub struct BatchFile(pub String);
 pub struct Bill {
     #[schemars(extend("format" = "date"))]
     pub date: String,
-    /// false: the day is not over
+    /// False if the day has not ended, so that more deliveries may still be added.
     pub complete: bool,
     pub deliveries: i64,
     pub bytes: i64,
@@ -186,7 +188,7 @@ pub struct Bill {
     pub sha256: String,
     #[schemars(extend("pattern" = "^[0-9a-fA-F]{64}$"))]
     pub sm3: String,
-    /// good for five minutes, needs no signature
+    /// The download link for the file of the day's deliveries. It is valid for five minutes and needs no request signature.
     pub link: String,
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub expires_at: Option<String>,

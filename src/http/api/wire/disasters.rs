@@ -54,21 +54,21 @@ pub struct DisasterView {
     #[schemars(extend("format" = "date-time"))]
     pub as_of: String,
     pub hazard: String,
-    /// by indicator; counts are numbers, areas and losses texts with their decimals
+    /// The totals by indicator code. Counts are JSON numbers. Areas and losses are decimal strings.
     pub totals: BTreeMap<String, Figure>,
-    /// how many places do not state what others do
+    /// By indicator code, the number of reporting divisions that omitted an indicator which others reported.
     pub not_stated: BTreeMap<String, i64>,
     pub places: Places,
-    /// counties that report to province and ministry at once
+    /// The counties that report directly to both the province and the ministry.
     pub direct: Vec<DirectReportCounty>,
-    /// I is the gravest
+    /// The emergency level, from `I` (most severe) to `IV`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("enum" = ["I", "II", "III", "IV"]))]
     pub emergency_level: Option<String>,
     pub below: Vec<DivisionTotals>,
-    /// what other agencies say
+    /// The figures published by other agencies. They are not included in `totals`.
     pub published: Vec<PublishedFigures>,
-    /// indicators of which two say different things
+    /// The indicators for which the latest figures of two sources differ.
     pub conflicts: Vec<String>,
 }
 
@@ -85,16 +85,16 @@ pub struct DirectReportCounty {
 }))]
 pub struct Places {
     pub townships: i64,
-    /// places whose figures count
+    /// The number of divisions whose figures are included in the totals.
     pub counted: i64,
-    /// townships without a report
+    /// The townships that have no report included in the totals.
     pub silent: Vec<String>,
     /// places whose daily report is missing
     pub stale: Vec<String>,
     pub late: Vec<LateReport>,
     pub returned: Vec<String>,
     pub refused: Vec<ExcludedReport>,
-    /// reports about which a question is open
+    /// The reports whose figures failed a plausibility check and await review. These figures still count.
     pub asked: Vec<QueriedReport>,
 }
 
@@ -125,7 +125,7 @@ pub struct DivisionTotals {
     pub division: String,
     pub name: String,
     pub counted: i64,
-    /// by indicator; counts are numbers, areas and losses texts with their decimals
+    /// The totals by indicator code. Counts are JSON numbers. Areas and losses are decimal strings.
     pub totals: BTreeMap<String, Figure>,
 }
 

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::common::Money;
 
-/// JSON Feed 1.1
+/// A feed of public notices in JSON Feed 1.1 format.
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("example" = {
     "version": "https://jsonfeed.org/version/1.1", "title": "吉林省民政救助公开公示", "language": "zh-CN",
@@ -28,7 +28,7 @@ pub struct Feed {
     pub title: String,
     pub language: String,
     pub items: Vec<FeedItem>,
-    /// the next page
+    /// The URL of the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub next_url: Option<String>,
@@ -68,7 +68,7 @@ pub struct Notice {
     pub title: String,
     #[schemars(extend("format" = "date"))]
     pub from: String,
-    /// the last day; null: it stands
+    /// The last day on which the notice is displayed. Null if it has no end date.
     #[schemars(extend("format" = "date"))]
     pub to: Option<String>,
     pub hotline: Option<String>,

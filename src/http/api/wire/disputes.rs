@@ -8,27 +8,27 @@ use serde_json::Value;
 #[serde(deny_unknown_fields)]
 #[schemars(extend("example" = { "delivery_id": "b7f0", "pointer": "/amount", "problem": "金额有误", "proposed": "580.00" }))]
 pub struct NewDispute {
-    /// as long as its copy is kept, seven days
+    /// The ID of the disputed delivery. It can be used for seven days, while the hub stores a copy of the delivery.
     #[serde(default)]
     #[schemars(with = "String")]
     pub delivery_id: Option<String>,
-    /// instead of `delivery_id`
+    /// Identifies the disputed event, as an alternative to `delivery_id`.
     #[serde(default)]
     #[schemars(with = "DisputedEvent")]
     pub event: Option<DisputedEvent>,
-    /// JSON pointer into the record
+    /// A JSON Pointer to the disputed field within the record.
     #[schemars(extend("pattern" = "^/", "maxLength" = 200))]
     pub pointer: String,
-    /// what is wrong
+    /// A description of what is wrong with the value.
     #[schemars(extend("minLength" = 1, "maxLength" = 1000))]
     pub problem: String,
-    /// the right value, if you know it
+    /// The correct value, if you know it.
     #[serde(default)]
     #[schemars(with = "Value")]
     pub proposed: Option<Value>,
 }
 
-/// Attributes of the event, as you received them
+/// The attributes that identify the disputed event, exactly as you received them.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("example" = {
@@ -60,25 +60,27 @@ pub struct Dispute {
     pub outcome: Option<String>,
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub opened_at: Option<String>,
-    /// the last day for the answer
+    /// The last day on which the dispute can be answered on time.
     #[schemars(extend("format" = "date"))]
     pub due_on: String,
-    /// the holidays of that year are not known yet
+    /// True if `due_on` is provisional because the public holidays of that year are not known yet.
     pub due_provisional: bool,
     pub overdue: bool,
     #[schemars(extend("format" = "date-time"))]
     pub answered_at: Option<String>,
-    /// everybody has the right value
+    /// When the dispute was closed, either because it was rejected or because no recipient's correction is outstanding. Null
+    /// until then.
     #[schemars(extend("format" = "date-time"))]
     pub closed_at: Option<String>,
-    /// why it was rejected; not in lists
+    /// The reason why the dispute was rejected. Omitted in list responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Option<String>>,
-    /// who had the wrong value; not in lists
+    /// How many recipients received the wrong value (`all`), and for how many the correction is complete (`done`). Omitted in
+    /// list responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Receivers")]
     pub receivers: Option<Receivers>,
-    /// what you get; not in lists
+    /// The correction that is addressed to you, if any. Omitted in list responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub yours: Option<Option<OwnCorrection>>,
 }
@@ -100,7 +102,7 @@ pub struct Receivers {
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("example" = { "kind": "version", "state": "received", "delivery_id": "c8e1" }))]
 pub struct OwnCorrection {
-    /// withdrawal: give the wrong value up
+    /// `version`: you receive the corrected record. `withdrawal`: you receive a delete event and must discard the wrong record.
     #[schemars(extend("enum" = ["version", "withdrawal"]))]
     pub kind: String,
     #[schemars(extend("enum" = ["due", "sent", "received", "waived"]))]
@@ -121,6 +123,6 @@ pub struct OwnCorrection {
 }))]
 pub struct DisputeList {
     pub disputes: Vec<Dispute>,
-    /// `after` of the next page; null: this is the last
+    /// The pagination cursor. Pass it as `after` to get the next page. Null on the last page.
     pub next: Option<String>,
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::conversion::Prebuilt;
 
-/// A CloudEvent 1.0 in structured mode, cut to the agreement
+/// A CloudEvents 1.0 event in structured mode. Its record contains only the fields that your agreement allows.
 #[derive(JsonSchema)]
 #[schemars(extend("example" = {
     "specversion": "1.0", "id": "9f2c", "source": "/systems/fund-payment", "type": "assistance-payment.upsert",
@@ -22,51 +22,54 @@ use super::conversion::Prebuilt;
 pub struct Event {
     #[schemars(extend("const" = "1.0"))]
     pub specversion: String,
-    /// unique for each delivered event, and the same on every retry of it
+    /// The event ID. It is unique for each delivered event and stays the same on every retry, so you can deduplicate by it.
     pub id: String,
-    /// /systems/<system>
+    /// The source system, as `/systems/<system>`.
     pub source: String,
-    /// <dataset>.upsert, .delete or .event
+    /// The event type: `<dataset>.upsert`, `<dataset>.delete` or `<dataset>.event`. Changes of person keys have the types
+    /// `person.merged` and `person.split`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// the object's own key at its source
+    /// The key of the object in its source system, or a pseudonym for that key. Treat it as an opaque, case-sensitive string.
     pub subject: String,
-    /// when it happened at the source
+    /// When the event occurred in the source system.
     #[schemars(extend("format" = "date-time"))]
     pub time: String,
-    /// the URL of the JSON Schema of `data`; it ends with <dataset>/v<major>
+    /// The URL of the JSON Schema for `data`. It ends with `<dataset>/v<major>`.
     pub dataschema: String,
-    /// its version merely widens version 1, and it speaks of the same object as there
+    /// True if the record's schema version only extends version 1, with more fields or wider values. The record then describes
+    /// the same object as in version 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub widens: Option<bool>,
     pub datacontenttype: String,
-    /// 12 digits
+    /// The 12-digit administrative division code.
     pub division: String,
-    /// 20 characters, compared as strings: a lower one is older
+    /// Orders the versions of an object. It has 20 characters. Compare values as strings: a lower value is an older version.
     pub sequence: String,
-    /// events of the same come in order
+    /// Events with the same partition key normally arrive in order. Use `sequence` to detect an older version that arrives late.
     pub partitionkey: String,
     pub contenthash: String,
     pub occurrence: String,
     #[schemars(extend("format" = "date"))]
     pub bookdate: String,
-    /// what you may use it for
+    /// The purpose for which your agreement allows you to use the data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub purpose: Option<String>,
-    /// the authorisation under which it was asked for
+    /// The authorisation under which the data was requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub authorization: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub traceparent: Option<String>,
-    /// the same delivery always has the same
+    /// The delivery ID, which stays the same on retries and resends. Use it to deduplicate, to refer to the delivery in the API,
+    /// and to decrypt encrypted fields.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub deliveryid: Option<String>,
-    /// you
+    /// Your partner identifier, as the recipient of the event.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub subscription: Option<String>,
@@ -74,7 +77,7 @@ pub struct Event {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub dueat: Option<String>,
-    /// of a record that you get late: the number of that order
+    /// The ID of the backfill that sent this record. Present only on historical records that are sent by a backfill.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub backfill: Option<String>,
@@ -86,9 +89,9 @@ pub struct Event {
     "record": { "payment_no": "220171UD2017070100000001", "payee_name": "王*", "amount": "480.00" },
 }))]
 pub struct EventData {
-    /// fields of the dataset that the agreement lists, in its forms
+    /// The dataset fields that your agreement lists, each in the agreed form, such as plain, masked or encrypted.
     pub record: BTreeMap<String, Value>,
-    /// repairs and doubts, where the agreement shows them
+    /// Data quality corrections (`fix`) and warnings (`warn`) for the fields that your agreement covers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Vec<Quality>")]
     pub quality: Option<Vec<Quality>>,
@@ -114,7 +117,7 @@ pub struct MailboxEntry {
     #[schemars(extend("x-int64" = true))]
     pub cursor: i64,
     pub event: Option<Prebuilt<Event>>,
-    /// why there is no event
+    /// The reason why the event is withheld. Present when `event` is null.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Withheld")]
     pub withheld: Option<Withheld>,
@@ -149,12 +152,12 @@ pub struct Withheld {
     "next": 1, "more": false,
 }))]
 pub struct EventPage {
-    /// oldest first
+    /// The mailbox entries, oldest first.
     pub events: Vec<MailboxEntry>,
-    /// `after` of the next page, and what to acknowledge
+    /// The cursor to pass as `after` for the next page. Acknowledge this cursor once you have stored the events.
     #[schemars(extend("x-int64" = true))]
     pub next: i64,
-    /// there are more now
+    /// True if more events are available now.
     pub more: bool,
 }
 
@@ -162,7 +165,7 @@ pub struct EventPage {
 #[serde(deny_unknown_fields)]
 #[schemars(extend("example" = { "cursor": 1 }))]
 pub struct Acknowledgement {
-    /// everything up to this one is safe with you
+    /// Confirms that you have durably stored all events up to and including this cursor.
     #[schemars(extend("minimum" = 0, "x-int64" = true))]
     pub cursor: i64,
 }
@@ -174,7 +177,7 @@ pub struct Acknowledged {
     pub acknowledged: i64,
 }
 
-/// several events in one request, where the partner file says `batch = true`
+/// Several events in one webhook request. Used if the hub's configuration for you has `batch = true`.
 #[derive(JsonSchema)]
 #[schemars(extend("example" = [
     {

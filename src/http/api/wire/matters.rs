@@ -45,11 +45,11 @@ pub struct MatterResult {
 }))]
 pub struct Matter {
     pub id: String,
-    /// the number that the citizen has
+    /// The service request number that was given to the citizen.
     pub request_no: String,
     pub status: Prebuilt<MatterStatus>,
     pub item_code: Prebuilt<String>,
-    /// number of the department
+    /// The code of the responsible department.
     pub dept: Prebuilt<String>,
     pub division_code: String,
     pub steps: Vec<MatterStep>,
@@ -65,24 +65,24 @@ pub struct Matter {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "i64")]
     pub score: Option<Prebuilt<i64>>,
-    /// the last day; null: the clock has not begun
+    /// The last day for completing the request. Null if the processing period has not started.
     #[schemars(extend("format" = "date"))]
     pub due_on: Option<String>,
-    /// the holidays of that year are not known yet
+    /// True if `due_on` is provisional because the public holidays of that year are not known yet.
     pub due_provisional: bool,
     #[schemars(extend("enum" = ["green", "yellow", "red"]))]
     pub light: String,
     pub overdue: bool,
-    /// nobody judged the work in time
+    /// True if the score was assigned automatically because the citizen gave no rating in time.
     pub auto: bool,
-    /// not in lists
+    /// The result of the service request. Omitted in list responses.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     pub result: Option<Option<Prebuilt<MatterResult>>>,
-    /// what you may do now; not in lists
+    /// The steps that you may submit in the current status. Omitted in list responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Vec<String>")]
     pub legal_steps: Option<Vec<String>>,
-    /// of a step: it was done before
+    /// In the response to a step, true if that step had already been recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub repeated: Option<bool>,
@@ -102,7 +102,7 @@ pub struct Matter {
 }))]
 pub struct MatterList {
     pub matters: Vec<Matter>,
-    /// `after` of the next page; null: this is the last
+    /// The pagination cursor. Pass it as `after` to get the next page. Null on the last page.
     pub next: Option<String>,
 }
 
@@ -112,23 +112,23 @@ pub struct MatterList {
 pub struct Step {
     #[schemars(extend("enum" = ["take", "wrong_dept", "suspend", "resume", "progress", "complete", "reject"]))]
     pub step: String,
-    /// when it was done; tells steps that come late or twice
+    /// When the step was performed. The hub uses this time to detect late and duplicate steps.
     #[serde(default)]
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub at: Option<String>,
-    /// needed to suspend, to reject and for progress
+    /// The reason or progress note. Required for `suspend`, `reject` and `progress`.
     #[serde(default)]
     #[schemars(extend("maxLength" = 200))]
     pub reason: String,
-    /// at wrong_dept: the right one, if you know it
+    /// For `wrong_dept`, the code of the correct department, if you know it.
     #[serde(default)]
     pub dept: String,
-    /// needed to complete
+    /// The result of the service request. Required for `complete`.
     #[serde(default)]
     pub result: MatterResult,
 }
 
-/// The matter after the step; of one that was given back only that it was
+/// The service request after the step. If the step returned it (`wrong_dept`), the response only confirms the return.
 #[derive(Serialize, JsonSchema)]
 #[serde(untagged)]
 #[schemars(extend("example" = { "id": "sm-3f2a", "status": "RETURNED", "repeated": false }))]

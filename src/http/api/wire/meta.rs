@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::common::Words;
 
-/// OpenAPI 3.1
+/// An OpenAPI 3.1 document.
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("type" = "object", "additionalProperties" = true))]
 #[schemars(extend("example" = {
@@ -16,7 +16,7 @@ use super::common::Words;
 }))]
 pub struct Description(pub Value);
 
-/// JSON Schema 2020-12, complete in itself
+/// A self-contained JSON Schema (draft 2020-12).
 #[derive(Serialize, JsonSchema)]
 #[schemars(extend("type" = "object", "additionalProperties" = true))]
 #[schemars(extend("example" = { "title": "服务事项", "type": "object", "properties": { "request_no": { "type": "string" } } }))]
@@ -74,11 +74,11 @@ pub struct ServiceList {
 }))]
 pub struct DatasetService {
     pub dataset: String,
-    /// <dataset>/v<major>
+    /// The name and major version of the schema: `<dataset>/v<major>`.
     pub schema: String,
     pub name: String,
     pub allowed: bool,
-    /// why not
+    /// The reason why you have no access to the dataset. Null if you have access.
     pub reason: Option<Words>,
     pub agreements: Vec<String>,
 }
@@ -108,7 +108,7 @@ pub struct OperationLine {
 }))]
 pub struct AgreementList {
     pub partner: String,
-    /// the URL of your own schemas, to be followed by /<dataset>/v<major>
+    /// The base URL of your partner-specific schemas. Append `/<dataset>/v<major>` to fetch a schema.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub schemas: Option<String>,
@@ -127,19 +127,19 @@ pub struct Agreement {
     pub dataset: String,
     pub purpose: String,
     pub legal_basis: String,
-    /// recorded: every record that fits comes by itself; requested: on a request only
+    /// `recorded`: every matching record is delivered automatically. `requested`: data is provided only on request.
     #[schemars(extend("enum" = ["recorded", "requested"]))]
     pub when: String,
     #[schemars(extend("format" = "date"))]
     pub valid_from: String,
-    /// the last day
+    /// The last day on which the agreement is valid.
     #[schemars(extend("format" = "date"))]
     pub valid_to: String,
     pub in_force: bool,
     pub days_left: i64,
-    /// beginnings of division codes
+    /// The prefixes of the administrative division codes that the agreement covers.
     pub divisions: Vec<String>,
-    /// the form of each field
+    /// The form in which each field is delivered, by field name.
     #[schemars(extend("additionalProperties" = {
         "type": "string", "enum": ["plain", "screened", "masked", "hashed", "encrypted", "coarse"],
     }))]

@@ -16,13 +16,13 @@ use super::{
 }))]
 pub struct OpenQuery {
     pub query_no: String,
-    /// the delivery that it came in
+    /// The ID of the delivery in which the query was sent to you.
     pub delivery_id: Option<String>,
     #[schemars(extend("format" = "date-time"))]
     pub asked_at: String,
     #[schemars(extend("format" = "date-time"))]
     pub due_at: String,
-    /// why your last answer was not taken
+    /// The reason why your last answer to this query was rejected, if it was.
     pub refused: Option<RefusedAnswer>,
 }
 
@@ -45,9 +45,9 @@ pub struct RefusedAnswer {
     "next": null,
 }))]
 pub struct OpenQueryList {
-    /// the most urgent first
+    /// The queries that await your answer, most urgent first.
     pub queries: Vec<OpenQuery>,
-    /// `after` of the next page; null: this is the last
+    /// The pagination cursor. Pass it as `after` to get the next page. Null on the last page.
     pub next: Option<String>,
 }
 
@@ -61,10 +61,11 @@ pub struct OpenQueryList {
 pub struct Answer {
     pub query_no: String,
     pub subject: Person,
-    /// MISMATCH: the number is somebody else's; PARTIAL: this is not all
+    /// `FOUND`: `answers` lists what you found. `NONE`: you found nothing. `MISMATCH`: the ID number belongs to someone else.
+    /// `PARTIAL`: the answer is incomplete.
     #[schemars(extend("enum" = ["FOUND", "NONE", "MISMATCH", "PARTIAL"]))]
     pub outcome: String,
-    /// accounts of banks, anything else of departments
+    /// The items found. Banks send `Account` items. Other providers send `Asset` items.
     #[serde(default)]
     #[schemars(with = "Vec<AnswerItem>", extend("maxItems" = 200))]
     pub answers: Option<Vec<AnswerItem>>,
@@ -106,15 +107,16 @@ pub struct AnswerTotals {
     "account_no": "6228650000001234567", "account_type": "1", "currency": "CNY", "balance": "1200.50",
 }))]
 pub struct Account {
-    /// only the last four digits are kept
+    /// The account number. The hub stores only the last four digits.
     #[serde(default)]
     #[schemars(with = "String")]
     pub account_no: Option<String>,
-    /// instead of `account_no`
+    /// The last four digits of the account number, as an alternative to `account_no`.
     #[serde(default)]
     #[schemars(with = "String")]
     pub account_tail4: Option<String>,
-    /// 1 current, 2 time, 3 notice, 4 wealth product, 5 certificate, 6 treasury bonds, 7 metal, 9 other
+    /// The account type: 1 current account, 2 time deposit, 3 notice deposit, 4 wealth management product, 5 certificate, 6
+    /// treasury bonds, 7 precious metal, 9 other.
     #[serde(default)]
     #[schemars(with = "String")]
     pub account_type: Option<String>,
@@ -122,14 +124,14 @@ pub struct Account {
     #[serde(default)]
     #[schemars(with = "String")]
     pub account_status: Option<String>,
-    /// CNY if it is not given
+    /// The currency code. Defaults to `CNY`.
     #[serde(default)]
     #[schemars(with = "String")]
     pub currency: Option<String>,
-    /// yuan with two decimals
+    /// The account balance with two decimal places, in the account's `currency` (yuan by default).
     #[serde(default)]
     pub balance: Option<String>,
-    /// yuan with two decimals
+    /// The value of wealth management products with two decimal places, in the account's `currency` (yuan by default).
     #[serde(default)]
     pub wealth_value: Option<String>,
     #[serde(default)]
@@ -152,26 +154,26 @@ pub struct Outflow {
     pub amount: String,
 }
 
-/// A vehicle, a house, shares, an income
+/// An asset or income other than a bank account, such as a vehicle, a house or shares.
 #[derive(JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("example" = {
     "kind": "VEHICLE", "name": "小型轿车", "number": "吉A12345", "value": "60000.00", "since": "2015-03-01",
 }))]
 pub struct Asset {
-    /// kind of query; needed where you answer several
+    /// The query kind that this item answers, such as `VEHICLE`. Required if you answer more than one kind.
     #[serde(default)]
     #[schemars(with = "String")]
     pub kind: Option<String>,
-    /// what it is; needed but of money
+    /// A description of the asset. Required for vehicles, houses and businesses.
     #[serde(default)]
     #[schemars(with = "String")]
     pub name: Option<String>,
-    /// only the last four characters are kept
+    /// The asset's identifying number, such as a licence plate. The hub stores only the last four characters.
     #[serde(default)]
     #[schemars(with = "String")]
     pub number: Option<String>,
-    /// yuan with two decimals; of an income what comes in a month
+    /// The value in yuan, with two decimal places. For an income, the monthly amount.
     #[serde(default)]
     #[schemars(with = "String")]
     pub value: Option<String>,
@@ -184,7 +186,7 @@ pub struct Asset {
 #[schemars(extend("example" = { "query_no": "Q-3f2a", "state": "ANSWERED" }))]
 pub struct AnswerTaken {
     pub query_no: Prebuilt<String>,
-    /// KNOWN: it was there before
+    /// The result of submitting the answer. `KNOWN` means that the hub had already received it.
     #[schemars(extend("enum" = ["ANSWERED", "CORRECTED", "KNOWN"]))]
     pub state: String,
 }
@@ -195,32 +197,32 @@ pub struct AnswerTaken {
     "operator": "李明", "reason": "220171UD20170105000001", "person": { "name": "王建国", "id_number": "220171197001010053" },
 }))]
 pub struct Question {
-    /// who asks
+    /// The staff member who performs the lookup.
     #[schemars(extend("minLength" = 1, "maxLength" = 200))]
     pub operator: String,
-    /// number of the case that is worked on
+    /// The number of the case for which the lookup is needed.
     #[schemars(extend("minLength" = 1, "maxLength" = 200))]
     pub reason: String,
-    /// both must fit
+    /// The person to look up. Both the name and the ID number must match.
     #[serde(default)]
     #[schemars(with = "PersonIdentity")]
     pub person: Option<PersonIdentity>,
-    /// `case_no` of a case or `subject` of a record, instead of `person`
+    /// The `case_no` of a case or the `subject` of a record to look up, as an alternative to `person`.
     #[serde(default)]
     #[schemars(with = "String")]
     pub number: Option<String>,
-    /// its id, where several let you ask about this dataset
+    /// The ID of the agreement to use, if several of your agreements allow lookups in this dataset.
     #[serde(default)]
     #[schemars(with = "String")]
     pub agreement: Option<String>,
-    /// where the agreement asks for one
+    /// The number of the authorisation that the person signed, if the agreement requires one.
     #[serde(default)]
     #[schemars(with = "String")]
     pub authorisation: Option<String>,
     #[serde(default)]
     #[schemars(with = "i64", extend("minimum" = 1, "maximum" = 500))]
     pub limit: Option<usize>,
-    /// `next` of the answer before
+    /// The pagination cursor: the `next` value of the previous response.
     #[serde(default)]
     #[schemars(with = "String")]
     pub after: Option<String>,
@@ -252,7 +254,7 @@ pub struct PersonIdentity {
     "next": null,
 }))]
 pub struct QuestionAnswer {
-    /// as the ledger names it
+    /// The ID under which this lookup is recorded in the audit log.
     pub question: String,
     pub dataset: String,
     pub agreement: String,
@@ -260,7 +262,7 @@ pub struct QuestionAnswer {
     #[schemars(extend("format" = "date-time"))]
     pub as_of: String,
     pub records: Vec<Prebuilt<Event>>,
-    /// `after` of the next question; null: this is all
+    /// The pagination cursor. Repeat the lookup with this value as `after` to get the next page. Null on the last page.
     pub next: Option<String>,
 }
 

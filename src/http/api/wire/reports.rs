@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::common::Money;
 
-/// PARTIAL: not everybody has answered, or money in other currencies is still to be judged (foreign_totals); INVALID: the
-/// authorisation does not hold
+/// The result of an asset verification. `PARTIAL`: some answers are missing, or amounts in foreign currencies (`foreign_totals`)
+/// still need to be assessed. `INVALID`: the authorisation is not valid.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("enum" = ["WITHIN", "EXCEED", "INCONSISTENT", "PARTIAL", "INVALID"]))]
 #[schemars(extend("example" = "WITHIN"))]
@@ -29,18 +29,18 @@ pub struct Report {
     pub version: i64,
     #[schemars(extend("format" = "date-time"))]
     pub issued_at: String,
-    /// number of the report before
+    /// The `report_no` of the previous version of the report, if any.
     pub supersedes: Option<String>,
-    /// number of the next report
+    /// The `report_no` of the next version of the report, if any.
     pub replaced_by: Option<String>,
     pub household: Option<String>,
     #[schemars(extend("format" = "date"))]
     pub as_of: String,
-    /// how many
+    /// The number of household members in the request.
     pub members: i64,
-    /// null: there is no standard to hold the sums against
+    /// The overall result. Null if no limit applies to the totals, unless there are discrepancies or missing answers.
     pub result: Option<ReportResult>,
-    /// by the answers that are there; null without any
+    /// The result based only on the answers received. Null if there are none.
     pub result_of_answers: Option<ReportResult>,
     pub coverage: Coverage,
     pub by_kind: Vec<KindSum>,
@@ -48,19 +48,21 @@ pub struct Report {
     pub total: Money,
     pub per_capita: Money,
     pub limit_per_capita: Option<Money>,
-    /// of accounts that are in no sum
+    /// The foreign currencies in which accounts were found. These accounts are excluded from the yuan totals.
     pub foreign_currencies: Vec<String>,
-    /// money in other currencies: where it might exceed the limit, the result is not WITHIN. Older reports lack the field
+    /// The totals held in foreign currencies. If they could take the household over the limit, the result is not `WITHIN`. Absent
+    /// in older reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Vec<ForeignSum>")]
     pub foreign_totals: Option<Vec<ForeignSum>>,
-    /// how many
+    /// The number of large outflows that providers reported.
     pub large_outflows: i64,
     pub discrepancies: Vec<Discrepancy>,
     pub appeals: Vec<AppealResult>,
-    /// whose answers were replaced since the report before
+    /// The provider and household member of each answer that was replaced since the previous report.
     pub corrections: Vec<MemberAtProvider>,
-    /// whose answers count though their correction was refused; only in the newest report, and while there are any
+    /// The provider and household member of each answer that still counts because its correction was rejected. Present only in
+    /// the latest report, and only while there are such answers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Vec<MemberAtProvider>")]
     pub refused_corrections: Option<Vec<MemberAtProvider>>,
@@ -87,11 +89,11 @@ pub struct MissingProvider {
 #[derive(JsonSchema)]
 #[schemars(extend("example" = { "member": 0, "state": "EXPIRED", "code": "" }))]
 pub struct MissingAnswer {
-    /// from 0, as in the request
+    /// The zero-based index of the household member in the request's `members`.
     pub member: i64,
     #[schemars(extend("enum" = ["CREATED", "SENT", "ACKED", "ANSWERED", "REFUSED", "FAILED", "EXPIRED", "CANCELLED"]))]
     pub state: String,
-    /// why, or nothing
+    /// The error code that explains why the answer is missing, or an empty string.
     pub code: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("enum" = ["PARTIAL"]))]
@@ -102,10 +104,10 @@ pub struct MissingAnswer {
 #[schemars(extend("example" = { "kind": "DEPOSIT", "found": "1000.00", "declared": "1000.00" }))]
 pub struct KindSum {
     pub kind: String,
-    /// null: nobody said what it is worth
+    /// The total value that providers reported for this kind. Null if no provider stated a value.
     pub found: Option<Money>,
     pub declared: Option<String>,
-    /// of what is no account
+    /// The number of items found, for kinds other than bank accounts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "i64")]
     pub count: Option<i64>,
@@ -122,9 +124,9 @@ pub struct BankSum {
 #[derive(JsonSchema)]
 #[schemars(extend("example" = { "currency": "USD", "total": "100.00" }))]
 pub struct ForeignSum {
-    /// ISO 4217
+    /// The ISO 4217 currency code.
     pub currency: String,
-    /// in that currency, with two decimals
+    /// The total in that currency, with two decimal places.
     pub total: String,
 }
 
@@ -136,11 +138,11 @@ pub struct Discrepancy {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub provider: Option<String>,
-    /// from 0, as in the request
+    /// The zero-based index of the household member in the request's `members`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "i64")]
     pub member: Option<i64>,
-    /// kind of query
+    /// The query kind that the discrepancy concerns, such as `DEPOSIT`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub asset: Option<String>,
@@ -153,7 +155,7 @@ pub struct AppealResult {
     pub member: i64,
     #[schemars(extend("enum" = ["CHANGED", "CONFIRMED", "NO_ANSWER"]))]
     pub result: String,
-    /// the day that the answer which counts is about
+    /// The reference date of the answer that the report uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("format" = "date"))]
     pub as_of: Option<String>,
@@ -163,6 +165,6 @@ pub struct AppealResult {
 #[schemars(extend("example" = { "provider": "ICBC", "member": 0 }))]
 pub struct MemberAtProvider {
     pub provider: String,
-    /// from 0, as in the request
+    /// The zero-based index of the household member in the request's `members`.
     pub member: i64,
 }

@@ -25,13 +25,14 @@ pub struct Authorisation {
     pub division: String,
     #[schemars(extend("format" = "date"))]
     pub signed_at: String,
-    /// the last day
+    /// The last day on which the authorisation is valid.
     #[schemars(extend("format" = "date"))]
     pub valid_to: String,
-    /// kinds of query: DEPOSIT, WEALTH, SECURITY, INSURANCE, VEHICLE, HOUSE, BUSINESS, FUND, PENSION, TAX, WAGE, DEATH
+    /// The query kinds that are authorised: DEPOSIT, WEALTH, SECURITY, INSURANCE, VEHICLE, HOUSE, BUSINESS, FUND, PENSION, TAX,
+    /// WAGE, DEATH.
     #[schemars(extend("minItems" = 1))]
     pub scope: Vec<String>,
-    /// of the signed image
+    /// The SHA-256 digest of the image of the signed authorisation, in hexadecimal.
     #[schemars(extend("pattern" = "^[0-9a-fA-F]{64}$"))]
     pub image_sha256: String,
     /// every member of the household
@@ -44,18 +45,18 @@ pub struct Authorisation {
 #[schemars(extend("example" = { "name": "王建国", "id_type": "01", "id_number": "220171197001010053", "signed": true }))]
 pub struct Signer {
     pub name: String,
-    /// 01, a resident identity card, if it is not given
+    /// The type of identity document. Defaults to `01`, the resident identity card.
     #[serde(default = "resident_card")]
     pub id_type: String,
     pub id_number: String,
-    /// needed where the number does not tell it
+    /// The date of birth. Send it if the ID number does not contain it. Otherwise the member is treated as an adult.
     #[serde(default)]
     #[schemars(extend("format" = "date"))]
     pub birth_date: Option<String>,
-    /// whether the person itself has signed
+    /// True if the member signed in person.
     #[serde(default)]
     pub signed: bool,
-    /// who signed for a person that cannot
+    /// The name of the guardian who signed for a child, or for an adult who cannot sign.
     #[serde(default)]
     pub guardian: Option<String>,
 }
@@ -77,24 +78,25 @@ pub struct AuthorisationTaken {
     "members": [{ "name": "王建国", "id_type": "01", "id_number": "220171197001010053" }], "declared": { "DEPOSIT": "1000.00" },
 }))]
 pub struct VerificationRequest {
-    /// made of the content if it is not given
+    /// Your number for the request. If it is absent, the hub derives one from the request's content.
     #[serde(default)]
     #[schemars(extend("maxLength" = 40, "pattern" = "^[A-Za-z0-9_-]+$"))]
     pub request_no: Option<String>,
-    /// number of the authorisation
+    /// The number (`no`) of the household's authorisation.
     pub authorisation: String,
-    /// category and occasion: UD-NEW
+    /// The assistance category (`UD`, `RD`, `TK`, `TA` or `LI`) and the occasion (`NEW`, `REVIEW` or `COMPLAINT`), for example
+    /// `UD-NEW`.
     pub purpose: String,
-    /// the operator's
+    /// The 12-digit administrative division code of the staff member named in `operator`.
     #[schemars(extend("pattern" = "^[0-9]{12}$"))]
     pub division: String,
     #[schemars(extend("minLength" = 1, "maxLength" = 60))]
     pub operator: String,
-    /// not in the future
+    /// The reference date for which assets are queried. It must not be in the future.
     #[schemars(extend("format" = "date"))]
     pub as_of: String,
-    /// kinds of query: DEPOSIT, WEALTH, SECURITY, INSURANCE, VEHICLE, HOUSE, BUSINESS, FUND, PENSION, TAX, WAGE, DEATH; the first
-    /// two if it is not given
+    /// The query kinds to check: DEPOSIT, WEALTH, SECURITY, INSURANCE, VEHICLE, HOUSE, BUSINESS, FUND, PENSION, TAX, WAGE, DEATH.
+    /// Defaults to DEPOSIT and WEALTH.
     #[serde(default = "default_kinds")]
     #[schemars(with = "Option<Vec<String>>", extend("minItems" = 1))]
     pub kinds: Vec<String>,
@@ -102,13 +104,13 @@ pub struct VerificationRequest {
     pub household: Option<String>,
     #[schemars(extend("minItems" = 1, "maxItems" = 50))]
     pub members: Vec<Person>,
-    /// what the household declared, in yuan, by kind
+    /// The amounts that the household declared, in yuan, by query kind.
     #[serde(default)]
     pub declared: BTreeMap<String, String>,
-    /// monthly standard of the division in yuan, from which the limit follows
+    /// The division's monthly assistance standard in yuan. The asset limit per person is calculated from it.
     #[serde(default)]
     pub standard_month: Option<String>,
-    /// codes of providers, like ICBC; all if it is not given
+    /// The codes of the providers to query, such as `ICBC`. Defaults to all providers.
     #[serde(default)]
     pub providers: Vec<String>,
 }
@@ -117,10 +119,10 @@ pub struct VerificationRequest {
 #[schemars(extend("example" = { "request_no": "HD-1", "state": "OPEN", "queries": 17 }))]
 pub struct RequestTaken {
     pub request_no: String,
-    /// KNOWN: it was there before
+    /// `OPEN`: the request was created. `KNOWN`: the hub had already received it.
     #[schemars(extend("enum" = ["OPEN", "KNOWN"]))]
     pub state: String,
-    /// how many are asked
+    /// The number of queries created for providers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "i64")]
     pub queries: Option<i64>,
@@ -133,14 +135,14 @@ pub struct RequestTaken {
 pub struct RequestLine {
     pub request_no: String,
     pub state: RequestState,
-    /// 0: there is none yet
+    /// The version of the latest report, or 0 if no report has been issued yet.
     #[schemars(extend("x-int64" = true))]
     pub report_version: i64,
     #[schemars(with = "String", extend("format" = "date-time"))]
     pub asked_at: Option<String>,
 }
 
-/// CLOSED: the details are destroyed, the reports stay
+/// The state of a verification request. `CLOSED` means that its details have been erased. Its reports are retained.
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("enum" = ["OPEN", "REPORTED", "CLOSED", "REFUSED"]))]
 #[schemars(extend("example" = "REPORTED"))]
@@ -153,7 +155,7 @@ pub struct RequestState(pub String);
 }))]
 pub struct RequestList {
     pub requests: Vec<RequestLine>,
-    /// `after` of the next page; null: this is the last
+    /// The pagination cursor. Pass it as `after` to get the next page. Null on the last page.
     pub next: Option<String>,
 }
 
@@ -166,20 +168,20 @@ pub struct RequestList {
 pub struct RequestStatus {
     pub request_no: String,
     pub state: RequestState,
-    /// 0: there is none yet
+    /// The version of the latest report, or 0 if no report has been issued yet.
     #[schemars(extend("x-int64" = true))]
     pub report_version: i64,
-    /// the oldest first
+    /// The versions of the report, oldest first.
     pub reports: Vec<ReportLine>,
     pub purpose: String,
     pub division: String,
     pub asked_by: String,
-    /// how many are in each state
+    /// The number of queries in each state.
     pub queries: BTreeMap<String, i64>,
-    /// codes of providers
+    /// The codes of the providers that have not answered.
     pub not_answered: Vec<String>,
     pub providers: Vec<ProviderState>,
-    /// the newest, or the one of `version`
+    /// The latest report, or the version selected by the `version` query parameter.
     pub report: Option<Prebuilt<Report>>,
 }
 
@@ -194,7 +196,7 @@ pub struct ReportLine {
     pub result: Option<ReportResult>,
     #[schemars(extend("format" = "date-time"))]
     pub issued_at: String,
-    /// number of the next report
+    /// The `report_no` of the next version of the report, if any.
     pub replaced_by: Option<String>,
 }
 
@@ -204,7 +206,8 @@ pub struct ProviderState {
     pub provider: String,
     #[schemars(extend("enum" = ["CREATED", "SENT", "ACKED", "ANSWERED", "REFUSED", "FAILED", "EXPIRED", "CANCELLED"]))]
     pub state: String,
-    /// why not; beside ANSWERED: why a correction was refused, so that the report may be out of date
+    /// The error code that explains why there is no answer. With the state `ANSWERED`, it explains why a correction was rejected,
+    /// and the report may be out of date.
     pub code: Option<String>,
     pub queries: i64,
 }
@@ -213,7 +216,7 @@ pub struct ProviderState {
 #[serde(deny_unknown_fields)]
 #[schemars(extend("example" = { "provider": "ICBC", "reason": "该账户已于2016年销户", "operator": "李明" }))]
 pub struct Appeal {
-    /// code of the provider, like ICBC
+    /// The code of the provider whose answer is contested, such as `ICBC`.
     pub provider: String,
     #[schemars(extend("minLength" = 1, "maxLength" = 1000))]
     pub reason: String,
@@ -225,7 +228,7 @@ pub struct Appeal {
 #[schemars(extend("example" = { "appeal": "AP-3f2a", "state": "OPEN" }))]
 pub struct AppealTaken {
     pub appeal: String,
-    /// another person at the department decides
+    /// Always `OPEN`. A different staff member at the department decides on the appeal.
     #[schemars(extend("enum" = ["OPEN"]))]
     pub state: String,
 }

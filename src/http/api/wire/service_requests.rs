@@ -11,7 +11,7 @@ use super::{
     matters::{MatterStatus, MatterStep},
 };
 
-/// Fields of the dataset service-request; the others are made by the hub
+/// The fields of the `service-request` dataset that you submit. The hub generates the other fields.
 #[derive(JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[schemars(extend("example" = {
@@ -21,15 +21,15 @@ use super::{
 pub struct ServiceRequest {
     #[schemars(extend("minLength" = 1, "maxLength" = 40))]
     pub request_no: String,
-    /// when the citizen asked, or said this
+    /// When the citizen submitted the request or, for an update, when the change was made.
     #[schemars(extend("format" = "date-time"))]
     pub at: String,
     #[schemars(extend("pattern" = "^[0-9]{5}$"))]
     pub item_code: String,
-    /// of the community
+    /// The 12-digit administrative division code of the community.
     #[schemars(extend("pattern" = "^[0-9]{12}$"))]
     pub division_code: String,
-    /// SUBMITTED if it is not given
+    /// The status of the request on your platform. Defaults to `SUBMITTED`.
     #[serde(default)]
     #[schemars(with = "String", extend("enum" = ["SUBMITTED", "SUPPLEMENT", "ACCEPTED", "NOT_ACCEPTED", "WITHDRAWN"]))]
     pub status: Option<String>,
@@ -42,15 +42,15 @@ pub struct ServiceRequest {
     #[serde(default)]
     #[schemars(with = "String")]
     pub applicant_mobile: Option<String>,
-    /// number on the platform that handed it over
+    /// If another platform forwarded the request, its number on that platform.
     #[serde(default)]
     #[schemars(with = "String", extend("maxLength" = 40))]
     pub origin_no: Option<String>,
-    /// web if it is not given
+    /// The channel through which the request was made. Defaults to `web`.
     #[serde(default)]
     #[schemars(with = "String", extend("enum" = ["window", "web", "app", "hotline", "self-service", "agent"]))]
     pub channel: Option<String>,
-    /// who asks for the citizen
+    /// The person who submits the request on the citizen's behalf.
     #[serde(default)]
     #[schemars(with = "Agent")]
     pub agent: Option<Agent>,
@@ -100,7 +100,7 @@ pub struct ServiceRequestTaken {
     pub event: String,
 }
 
-/// The fields of a result that your agreement lists, each in its form: an encrypted one is longer than what the department wrote
+/// The result fields that your agreement lists, each in the agreed form. An encrypted value is longer than the original text.
 #[derive(JsonSchema)]
 #[schemars(extend("example" = { "decision": "准予发放", "document_no": "长民救〔2017〕12号" }))]
 pub struct AgreedResult {
@@ -123,18 +123,18 @@ pub struct ServiceRequestState {
     pub request_no: String,
     pub status: Prebuilt<MatterStatus>,
     pub result: Option<Prebuilt<AgreedResult>>,
-    /// beside a `result`: opens its encrypted fields, and names no delivery
+    /// Accompanies `result`, and is needed to decrypt its encrypted fields. It does not identify a delivery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub deliveryid: Option<String>,
-    /// of the matter that it belongs to; missing while nobody has looked at it
+    /// The ID of the hub's record (matter) that tracks this request. Absent until the hub has processed the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub id: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub item_code: Option<Prebuilt<String>>,
-    /// number of the department
+    /// The code of the responsible department.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String")]
     pub dept: Option<Prebuilt<String>>,
@@ -156,11 +156,11 @@ pub struct ServiceRequestState {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "i64")]
     pub score: Option<Prebuilt<i64>>,
-    /// the last day; null: the clock has not begun
+    /// The last day for completing the request. Null if the processing period has not started.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
     #[schemars(extend("format" = "date"))]
     pub due_on: Option<Option<String>>,
-    /// the holidays of that year are not known yet
+    /// True if `due_on` is provisional because the public holidays of that year are not known yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub due_provisional: Option<bool>,
@@ -170,7 +170,7 @@ pub struct ServiceRequestState {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub overdue: Option<bool>,
-    /// nobody judged the work in time
+    /// True if the score was assigned automatically because the citizen gave no rating in time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "bool")]
     pub auto: Option<bool>,
@@ -193,6 +193,6 @@ pub struct Evaluated {
     pub request_no: String,
     pub status: MatterStatus,
     pub score: i64,
-    /// it was judged before
+    /// True if the rating had already been recorded.
     pub repeated: bool,
 }

@@ -11,9 +11,10 @@ use super::common::{Amount, Fault, Money};
     "public_key": "ed25519:JrQLj5P/89iXES9+vFgrIy29clF9CC/oPPsw3c5D0bs=",
 }))]
 pub struct TillList {
-    /// JSON: who may buy, as hashes, until when, and how much; see docs/settlement.md
+    /// A JSON document, as a string, with the hashed identities of eligible customers, their offline limits and the list's expiry
+    /// time. See docs/settlement.md.
     pub list: String,
-    /// ed25519: over the bytes of `list`
+    /// The Ed25519 signature over the bytes of `list`, with the prefix `ed25519:`.
     pub signature: String,
     pub public_key: String,
 }
@@ -31,7 +32,7 @@ pub struct TillList {
 pub struct TillSales {
     #[schemars(extend("minItems" = 1, "maxItems" = 500))]
     pub sales: Vec<Sale>,
-    /// 1 if it is not given
+    /// The identifier of the till (point-of-sale terminal). Defaults to `1`.
     #[serde(default)]
     #[schemars(with = "String", extend("pattern" = "^[A-Za-z0-9]{1,8}$"))]
     pub till: Option<String>,
@@ -48,7 +49,7 @@ pub struct TillSales {
     "aid_pay": "60.00",
 }))]
 pub struct Sale {
-    /// the number that the till gave it
+    /// The sequence number that the till assigned to the sale. Each till counts from 1 without gaps.
     #[schemars(extend("minimum" = 1, "x-int64" = true))]
     pub seq: i64,
     #[schemars(extend("format" = "date-time"))]
@@ -59,7 +60,7 @@ pub struct Sale {
     pub name: Option<String>,
     pub total: Amount,
     pub in_scope: Amount,
-    /// what the pharmacy gave
+    /// The assistance amount that the pharmacy granted in this sale.
     pub aid_pay: Amount,
     #[serde(default)]
     #[schemars(with = "Amount")]
@@ -87,7 +88,8 @@ pub struct Sale {
 }))]
 pub struct TillAnswer {
     pub results: Vec<SaleResult>,
-    /// numbers that the till has left out, from and to; of more than 600 gaps, the first 100 and the last 500
+    /// The gaps in the till's sequence numbers, each as `[first, last]`. If there are more than 600 gaps, only the first 100 and
+    /// the last 500 are listed.
     #[schemars(extend("items" = {
         "type": "array", "items": { "type": "integer", "format": "int64", "x-int64": true }, "minItems": 2, "maxItems": 2,
     }))]
@@ -101,11 +103,12 @@ pub struct TillAnswer {
 pub struct SaleResult {
     #[schemars(extend("x-int64" = true))]
     pub seq: Option<i64>,
-    /// instead of all that follows: the sale is not taken
+    /// Present if the sale could not be processed. The result then has only `seq` and `error`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Fault")]
     pub error: Option<Fault>,
-    /// loss: the county bears a part; refused: the pharmacy bears it
+    /// `settled`: the sale was settled normally. `loss`: the county bears the part that the policy does not cover. `refused`: the
+    /// pharmacy bears the cost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "String", extend("enum" = ["settled", "loss", "refused"]))]
     pub state: Option<String>,
