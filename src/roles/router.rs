@@ -10,6 +10,7 @@ use errors::Faults;
 use identity::stewardship::notify;
 use router::Router;
 use runtime::{monitor::statistics, persons};
+use settings::BusKind;
 use targets::identity_subscribers;
 
 impl RunningHub {
@@ -44,6 +45,9 @@ impl RunningHub {
             }
             // Keep routing without supervision. Unevaluated facts wait in the database.
             Err(faults) => tracing::error!(error = %Faults(faults), "supervision is disabled: the rules are invalid"),
+        }
+        if hub.config.bus.kind == BusKind::Rabbitmq {
+            self.spawn_loop(|hub, cancel| bus::intake::run(Arc::clone(&hub.bus), cancel));
         }
         self.runs_replays = true;
         self.spawn_loop(|hub, cancel| replay::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));

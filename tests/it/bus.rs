@@ -16,6 +16,7 @@ use crate::support::{broker::Broker, logs, unique};
 mod crash;
 mod faults;
 mod network;
+mod partitions;
 mod shared;
 mod tls;
 
@@ -71,12 +72,12 @@ impl Fixture {
 async fn remove_queues(url: &str, prefix: &str) {
     let connection = lapin::Connection::connect(url, lapin::ConnectionProperties::default()).await.unwrap();
     let channel = connection.create_channel().await.unwrap();
-    let records = (0..PARTITIONS).map(Queue::Records);
+    let records = Queue::records(PARTITIONS).chain([Queue::Intake]);
     for queue in records.chain([lake_queue(), Queue::Deliver("bank".into()), Queue::Dead]) {
         let name = format!("{prefix}{}", queue.name());
         channel.queue_delete(name.into(), lapin::options::QueueDeleteOptions::default()).await.unwrap();
     }
-    for exchange in ["records", "partitions", "deliver", "dead"] {
+    for exchange in ["records", "deliver", "dead"] {
         let name = format!("{prefix}{exchange}");
         channel.exchange_delete(name.into(), lapin::options::ExchangeDeleteOptions::default()).await.unwrap();
     }

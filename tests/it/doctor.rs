@@ -302,11 +302,6 @@ async fn faults_of_the_broker_are_found() {
     check(&site, "wrong password", "CH-8212", "broker", "CIVILHUB__BUS__URL").await;
     site.broker(&format!("amqp://guest:guest@{host}/nowhere"));
     check(&site, "missing vhost", "CH-8213", "broker", "add_vhost").await;
-    let bare = Broker::bare().await;
-    site.broker(bare.url());
-    check(&site, "missing plugin", "CH-8214", "broker", "rabbitmq-plugins enable").await;
-    let stderr = site.refused_start().await;
-    assert!(stderr.contains("rabbitmq-plugins enable"), "the start blamed `bus.url`: {stderr}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -24,7 +24,7 @@ spec:
     storageClassName: {{ . | quote }}
     {{- end }}
   rabbitmq:
-    # Partitions of `records` are a consistent-hash exchange.
+    # A broker that served version 0.2 has a consistent-hash exchange until the upgraded hub removes it.
     additionalPlugins: [rabbitmq_consistent_hash_exchange]
     {{- with $broker.additionalConfig }}
     additionalConfig: |

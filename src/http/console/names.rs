@@ -229,6 +229,7 @@ impl Console {
             (Lang::En, _) => queue.to_owned(),
             (_, Some(("deliver", slug))) => format!("推送：{}", self.receiver(lang, slug)),
             (_, Some(("records", "priority"))) => "待处理：灾情优先".to_owned(),
+            (_, Some(("records", "intake"))) => "待处理：外部发布".to_owned(),
             (_, Some(("records", number))) => format!("待处理：第 {number} 组"),
             _ => "异常数据".to_owned(),
         }

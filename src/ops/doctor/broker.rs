@@ -17,8 +17,6 @@ pub const UNREACHABLE: Code = Code::new(8211);
 pub const CREDENTIALS: Code = Code::new(8212);
 /// The vhost does not exist, or the user has no access to it.
 pub const NO_VHOST: Code = Code::new(8213);
-/// The broker lacks the consistent-hash exchange.
-pub const NO_PLUGIN: Code = Code::new(8214);
 /// Some of the hub's queues are missing.
 pub const NO_QUEUES: Code = Code::new(8215);
 /// The broker blocks publishing because of a memory or disk alarm.
@@ -147,7 +145,6 @@ fn advice(problem: &BrokerProblem) -> (Code, &'static str) {
              its name in `bus.url`",
         ),
         BrokerProblem::Limit => (NO_CONNECTION, bus::RAISE_LIMIT),
-        BrokerProblem::Plugin => (NO_PLUGIN, "rabbitmq-plugins enable rabbitmq_consistent_hash_exchange"),
         BrokerProblem::Permission => (NO_PERMISSION, "rabbitmqctl set_permissions -p VHOST USER '.*' '.*' '.*'"),
         BrokerProblem::Blocked => (
             BLOCKED,

@@ -57,7 +57,7 @@ impl LoadedDefinitions {
     /// Returns the queues that a running hub should have.
     pub fn queues(&self, config: &Config) -> Vec<Queue> {
         let deliver = self.partners.iter().map(|partner| Queue::Deliver(partner.slug.as_str().into()));
-        Queue::records(config.bus.partitions).chain(deliver).chain([Queue::Dead]).collect()
+        Queue::records(config.bus.partitions).chain([Queue::Intake]).chain(deliver).chain([Queue::Dead]).collect()
     }
 }
 

@@ -259,6 +259,7 @@ async fn open_bus(config: &Config, keys: &Keys, topology: &Topology) -> Result<A
             let bus = RabbitBus::connect(options).await.map_err(|error| error.fault())?;
             // Identify the hub by the HMAC key, the only key that never changes for a database.
             bus.claim(&KeyedHash::new(&keys.hmac).hex("bus")[..16], topology).await?;
+            Box::pin(bus.leave_hash_ring(topology)).await.map_err(|error| error.fault())?;
             bus
         }
     })

@@ -106,9 +106,13 @@ impl Hub {
         LakeTarget::open(&self.config.lake_url(), self.store.clone(), &schemas, options).await.map_err(|error| error.fault())
     }
 
-    /// Returns the record partition queues and every receiver's delivery queue.
+    /// Returns the hub's queues in the order in which a record passes them: the intake queue on RabbitMQ, the partitions, and
+    /// every receiver's delivery queue.
     pub fn queues(&self) -> Vec<Queue> {
-        Queue::records(self.config.bus.partitions)
+        let intake = (self.config.bus.kind == BusKind::Rabbitmq).then_some(Queue::Intake);
+        intake
+            .into_iter()
+            .chain(Queue::records(self.config.bus.partitions))
             .chain(self.agreements.subscriptions().into_iter().map(Queue::Deliver))
             .collect()
     }

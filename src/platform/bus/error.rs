@@ -58,10 +58,6 @@ pub enum Error {
 impl Error {
     pub fn fault(&self) -> Fault {
         let (code, hint) = match self {
-            // RabbitMQ 4 rejects an unknown exchange type. Earlier versions close the connection.
-            Self::Refused(text) | Self::Unreachable(text) if text.contains("exchange type") => {
-                (REFUSED, "enable the plugin of the broker: `rabbitmq-plugins enable rabbitmq_consistent_hash_exchange`")
-            }
             Self::Refused(text) if is_limit(text) => (REFUSED, RAISE_LIMIT),
             Self::Refused(text) if has_different_arguments(text) => {
                 (REFUSED, "it was declared with different arguments: drain and delete it, and the hub will recreate it")

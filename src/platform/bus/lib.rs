@@ -7,8 +7,9 @@
 //!
 //! There are two kinds of queue:
 //!
-//! - The partitions `records.<n>` are chosen by the hash of the partition key, and each has a single active consumer. The
-//!   extra partition `records.priority` carries records that must not wait behind bulk loads ([`Route::is_priority`]).
+//! - The partitions `records.<n>` each have a single active consumer. The publisher chooses one by the hash of the partition
+//!   key. The extra partition `records.priority` carries records that must not wait behind bulk loads
+//!   ([`Route::is_priority`]).
 //! - Each receiver has one `deliver.<subscription>` queue, addressed by name.
 
 use std::time::Duration;
@@ -22,8 +23,10 @@ use model::event::SubscriptionId;
 pub mod batcher;
 pub mod embedded;
 mod error;
+pub mod intake;
 mod message;
 pub mod metered;
+mod partition;
 pub mod rabbit;
 pub mod send;
 
@@ -39,6 +42,8 @@ pub const PRIORITY: u16 = u16::MAX;
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Queue {
     Records(u16),
+    /// Records from publishers outside the hub, which [`intake`] moves to their partitions. Only RabbitMQ has this queue.
+    Intake,
     Deliver(SubscriptionId),
     /// The dead-letter queue, where [`Settle::Dead`] puts messages.
     Dead,
@@ -50,11 +55,12 @@ impl Queue {
         (0..partitions).chain([PRIORITY]).map(Self::Records)
     }
 
-    /// Returns the queue name: `records.<n>`, `records.priority`, `deliver.<subscription>` or `dead`.
+    /// Returns the queue name: `records.<n>`, `records.priority`, `records.intake`, `deliver.<subscription>` or `dead`.
     pub fn name(&self) -> String {
         match self {
             Self::Records(PRIORITY) => "records.priority".to_owned(),
             Self::Records(partition) => format!("records.{partition}"),
+            Self::Intake => "records.intake".to_owned(),
             Self::Deliver(subscription) => format!("deliver.{subscription}"),
             Self::Dead => "dead".to_owned(),
         }
@@ -67,6 +73,7 @@ impl Queue {
         }
         match name.split_once('.')? {
             ("records", "priority") => Some(Self::Records(PRIORITY)),
+            ("records", "intake") => Some(Self::Intake),
             ("records", partition) => partition.parse().ok().map(Self::Records),
             ("deliver", subscription) if !subscription.is_empty() => Some(Self::Deliver(subscription.into())),
             _ => None,

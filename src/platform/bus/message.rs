@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 
+use crate::{PRIORITY, Queue, partition::partition_of};
 use model::event::{DeliveryId, Event, PartitionKey, SubscriptionId};
 
-/// Topic prefixes of the datasets that use the partition [`crate::PRIORITY`]. All their records go there, which preserves the
+/// Topic prefixes of the datasets that use the partition [`PRIORITY`]. All their records go there, which preserves the
 /// order per key.
 const PRIORITY_TOPICS: [&str; 1] = ["disaster-report."];
 
@@ -18,6 +19,20 @@ pub enum Route {
 }
 
 impl Route {
+    /// Returns the route of an event to the router.
+    pub fn of_record(event: &Event) -> Self {
+        Self::Records { topic: event.routing_key(), key: event.partitionkey.clone() }
+    }
+
+    /// Returns the queue that this route leads to on a bus with this many partitions. `None` for a record if there are none.
+    pub(crate) fn queue(&self, partitions: u16) -> Option<Queue> {
+        match self {
+            Self::Records { .. } if self.is_priority() => Some(Queue::Records(PRIORITY)),
+            Self::Records { key, .. } => partition_of(key.as_str(), partitions).map(Queue::Records),
+            Self::Deliver(subscription) => Some(Queue::Deliver(subscription.clone())),
+        }
+    }
+
     /// Returns whether the record goes to the priority partition.
     pub fn is_priority(&self) -> bool {
         matches!(self, Self::Records { topic, .. } if PRIORITY_TOPICS.iter().any(|dataset| topic.starts_with(dataset)))
@@ -36,8 +51,7 @@ pub struct Message {
 impl Message {
     /// Builds the message that carries an event to the router.
     pub fn record(event: &Event) -> Self {
-        let route = Route::Records { topic: event.routing_key(), key: event.partitionkey.clone() };
-        Self { route, id: event.id.as_str().to_owned(), body: event.to_bytes().into() }
+        Self { route: Route::of_record(event), id: event.id.as_str().to_owned(), body: event.to_bytes().into() }
     }
 
     /// Builds the message that carries a copy of an event to one receiver.

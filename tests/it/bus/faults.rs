@@ -193,9 +193,10 @@ async fn lost_binding_is_reported_and_restored() {
     assert_eq!(bus.publish(deliveries(0..2)).await, [Confirm::Returned, Confirm::Returned]);
     eventually(RECOVERY, "the binding is back", async || bus.publish(deliveries(0..1)).await == [Confirm::Stored]).await;
 
-    let (from, to) = (format!("{prefix}records"), format!("{prefix}partitions"));
-    let unbind = lapin::options::ExchangeUnbindOptions::default();
-    channel.exchange_unbind(to.into(), from.into(), "#".into(), unbind, FieldTable::default()).await.unwrap();
+    for name in (0..super::PARTITIONS).map(|partition| Queue::Records(partition).name()) {
+        let (queue, exchange) = (format!("{prefix}{name}"), format!("{prefix}deliver"));
+        channel.queue_unbind(queue.into(), exchange.into(), name.into(), FieldTable::default()).await.unwrap();
+    }
     assert_eq!(bus.publish(records("case:1", 0..1)).await, [Confirm::Returned]);
     eventually(RECOVERY, "the binding is back", async || bus.publish(records("case:1", 0..1)).await == [Confirm::Stored]).await;
     bus.close().await;

@@ -8,7 +8,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use lapin::{Connection, ConnectionProperties, options::ExchangeUnbindOptions, types::FieldTable};
+use lapin::{Connection, ConnectionProperties, types::FieldTable};
 use tokio::{process::Child, task::JoinHandle, time::sleep};
 
 use super::{Province, Stub, assert_clean_exit, assert_exactly_once, drain, hub, province::name};
@@ -192,28 +192,24 @@ async fn a_hub_restores_lost_bindings(broker: &Broker, province: &Arc<Province>)
         channel.queue_unbind(queue.into(), named("deliver").into(), subscription.into(), FieldTable::default()).await.unwrap();
         fixture.flows(&format!("deliver.{subscription} was unbound")).await;
     }
-    let all = ExchangeUnbindOptions::default();
     channel
-        .exchange_unbind(named("partitions").into(), named("records").into(), "#".into(), all, FieldTable::default())
+        .queue_unbind(named("records.0").into(), named("deliver").into(), "records.0".into(), FieldTable::default())
         .await
         .unwrap();
-    fixture.flows("the partitions were unbound").await;
+    fixture.flows("records.0 was unbound").await;
 
-    // If one partition loses its binding, the others get its keys, so no returned message reveals the problem.
+    // The hub does not publish to the intake queue, so no returned message reveals that its binding is lost.
     let bound = async || {
         let bindings = broker.ctl(&["list_bindings", "source_name", "destination_name", "routing_key"]).await;
-        bindings.lines().any(|line| line == format!("{prefix}partitions\t{prefix}records.0\t10"))
+        bindings.lines().any(|line| line == format!("{prefix}records\t{prefix}records.intake\t#"))
     };
     // On a busy machine the hub rebinds before `rabbitmqctl` can see the gap. So only check that the binding exists beforehand.
-    eventually(RECOVERY, "records.0 is bound", bound).await;
+    eventually(RECOVERY, "the intake queue is bound", bound).await;
     channel
-        .queue_unbind(named("records.0").into(), named("partitions").into(), "10".into(), FieldTable::default())
+        .queue_unbind(named("records.intake").into(), named("records").into(), "#".into(), FieldTable::default())
         .await
         .unwrap();
-    let started = Instant::now();
-    fixture.flows("records.0 was unbound").await;
-    eventually(RECOVERY, "records.0 is bound again", bound).await;
-    println!("records.0 is bound again after {:?}", started.elapsed());
+    eventually(RECOVERY, "the intake queue is bound again", bound).await;
     fixture.finish().await;
 }
 

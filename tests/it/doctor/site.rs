@@ -215,12 +215,6 @@ impl Site {
     pub async fn supervise(&self, arguments: &[&str]) -> CommandOutput {
         self.command("supervise", arguments).output().await.unwrap().into()
     }
-
-    /// The error output of a hub that cannot start.
-    pub async fn refused_start(&self) -> String {
-        let output = self.command("serve", &[]).output().await.unwrap();
-        String::from_utf8_lossy(&output.stderr).into_owned()
-    }
 }
 
 /// The codes of the failed findings.

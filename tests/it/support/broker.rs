@@ -19,7 +19,7 @@ impl Broker {
         Self::with(&[]).await
     }
 
-    /// Starts a broker without the plugin that the hub needs.
+    /// Starts a broker without any plugin.
     pub async fn bare() -> Self {
         Self::with(&[("CIVILHUB_RABBIT_PLUGINS", "")]).await
     }

@@ -47,8 +47,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of samples between dead letter counts, which cover all open dead letters.
 const DEAD_EVERY: u32 = 15;
-/// Number of samples between queue redeclarations. One partition's binding can vanish without any returned message, because
-/// its keys simply go to the other partitions.
+/// Number of samples between queue redeclarations. The intake queue's binding can vanish without any returned message, because
+/// the hub does not publish to it.
 const DECLARE_EVERY: u32 = 10;
 /// Number of samples between roll-ups of the reconciliation counters.
 const SUM_EVERY: u32 = 60;

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, PoisonError, RwLock},
 };
 
-use super::{layout, queue::Queue};
+use super::queue::Queue;
 use crate::{Error, Route};
 
 /// The queues, partition count and failure state, shared by publishers, consumers and the writer.
@@ -34,14 +34,7 @@ impl Registry {
 
     /// Returns the queue for a route, or `None` if none is declared for it.
     pub(super) fn route(&self, route: &Route) -> Option<Arc<Queue>> {
-        match route {
-            Route::Records { .. } if route.is_priority() => self.queue("records.priority"),
-            Route::Records { key, .. } => {
-                let partition = layout::partition_of(key.as_str(), self.partitions())?;
-                self.queue(&format!("records.{partition}"))
-            }
-            Route::Deliver(subscription) => self.queue(&format!("deliver.{subscription}")),
-        }
+        self.queue(&route.queue(self.partitions())?.name())
     }
 
     pub(super) fn add(&self, name: String, queue: Arc<Queue>) {

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use tokio::time::{Instant, timeout_at};
 
 use super::{RabbitBus, live::LiveConnection, publish};
-use crate::{Confirm, Error, Message, PRIORITY, Queue, Route};
+use crate::{Confirm, Error, Message};
 
 /// A batch with more messages than this counts as a bulk load, unless it has priority messages.
 const BULK_THRESHOLD: usize = 64;
@@ -50,7 +50,7 @@ impl RabbitBus {
             Err(_) => return all(Confirm::TimedOut),
         };
         let Some(channel) = publishing.channel() else { return all(Confirm::Closed) };
-        let sent = publish::publish(channel, &self.names, batch, deadline).boxed();
+        let sent = publish::publish(channel, &self.names, self.partitions(), batch, deadline).boxed();
         let confirms = live.lost.run_until_cancelled(sent).await.unwrap_or_else(|| all(Confirm::Closed));
         // Discard the channel after a timeout, because late confirms may still arrive on it. Discard it after a nack too. A
         // channel opened while a queue had no leader may reject everything for that queue while the old leader's node is
@@ -87,13 +87,7 @@ impl RabbitBus {
     pub(super) fn record_nacked_queues(&self, batch: &[Message], confirms: &[Confirm]) {
         let mut queues = BTreeSet::new();
         for (message, _) in batch.iter().zip(confirms).filter(|(_, confirm)| **confirm == Confirm::Nacked) {
-            let name = match &message.route {
-                Route::Deliver(subscription) => Queue::Deliver(subscription.clone()).name(),
-                Route::Records { .. } if message.route.is_priority() => Queue::Records(PRIORITY).name(),
-                // The broker chooses the partition.
-                Route::Records { .. } => "records.<n>".to_owned(),
-            };
-            queues.insert(format!("`{name}`"));
+            queues.extend(message.route.queue(self.partitions()).map(|queue| format!("`{}`", queue.name())));
         }
         let queue = queues.into_iter().collect::<Vec<_>>().join(", ");
         tracing::warn!(code = %crate::QUEUE_REFUSES, queue = queue.as_str(), "a queue rejects messages: it is full or has no leader");

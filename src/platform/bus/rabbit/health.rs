@@ -43,8 +43,6 @@ pub enum BrokerProblem {
     Vhost,
     #[error("the connection limit of the vhost or the user is reached")]
     Limit,
-    #[error("the plugin `rabbitmq_consistent_hash_exchange` is not enabled")]
-    Plugin,
     #[error("the user may not declare, write and read exchanges and queues in the vhost")]
     Permission,
     #[error("it is not accepting messages: it is low on memory or disk space")]
@@ -60,7 +58,7 @@ pub struct BrokerWarnings {
     pub rejects_large: bool,
 }
 
-/// Checks that the broker at `url` is reachable, has the consistent-hash plugin, grants the hub's permissions and accepts
+/// Checks that the broker at `url` is reachable, grants the hub's permissions and accepts
 /// messages, using one temporary exchange. Returns warnings about missing `queues` and a low message size limit. `limit` is the
 /// timeout of each request.
 ///
@@ -169,18 +167,16 @@ fn is_allowed(result: &Result<(), Error>) -> Result<(), BrokerProblem> {
     }
 }
 
-/// Declares a temporary consistent-hash exchange, publishes an unroutable test message and checks that the broker is not
+/// Declares a temporary exchange, publishes an unroutable test message and checks that the broker is not
 /// blocked. Returns whether the broker rejects a message of 4 MiB.
 async fn probe_publishing(live: &LiveConnection, prefix: &str, limit: Duration) -> Result<bool, BrokerProblem> {
     let channel = live.channel().await.map_err(|_| BrokerProblem::Unreachable)?;
     let name = format!("{prefix}.doctor-{}", std::process::id());
-    let kind = ExchangeKind::Custom("x-consistent-hash".into());
+    let kind = ExchangeKind::Direct;
     let options = ExchangeDeclareOptions { auto_delete: true, ..ExchangeDeclareOptions::default() };
     let declared =
         with_timeout(limit, channel.exchange_declare(name.as_str().into(), kind, options, FieldTable::default())).await;
     declared.map_err(|error| match error {
-        // RabbitMQ 4 rejects an unknown exchange type. Earlier versions close the connection.
-        Error::Refused(text) | Error::Unreachable(text) if text.contains("exchange type") => BrokerProblem::Plugin,
         Error::Refused(_) => BrokerProblem::Permission,
         _ => BrokerProblem::Unreachable,
     })?;

@@ -25,6 +25,7 @@ mod batch;
 mod connect_settings;
 mod consumer;
 mod consumer_channel;
+mod hash_ring;
 pub mod health;
 mod link;
 mod live;
@@ -141,6 +142,11 @@ impl RabbitBus {
         bus.publishing.live(bus.deadline_after(bus.options.connect_timeout)).await?;
         bus.consuming.live(bus.deadline_after(bus.options.connect_timeout)).await?;
         Ok(Arc::new(bus))
+    }
+
+    /// Returns the highest number of partitions that this bus has declared.
+    fn partitions(&self) -> u16 {
+        self.restore.topology.lock().unwrap_or_else(PoisonError::into_inner).partitions
     }
 
     fn deadline_after(&self, limit: Duration) -> Instant {

@@ -11,7 +11,7 @@ use lapin::{
 };
 
 use super::{RabbitBus, live::with_timeout};
-use crate::{Error, FOREIGN, PRIORITY, Queue, Topology, has_different_arguments};
+use crate::{Error, FOREIGN, Queue, Topology, has_different_arguments};
 use errors::Fault;
 
 impl RabbitBus {
@@ -64,7 +64,7 @@ impl RabbitBus {
     }
 
     async fn is_in_use(&self, topology: &Topology) -> Result<bool, Error> {
-        let records = (0..topology.partitions).chain([PRIORITY]).map(Queue::Records);
+        let records = Queue::records(topology.partitions).chain([Queue::Intake]);
         for queue in records.chain(topology.subscriptions.iter().cloned().map(Queue::Deliver)).chain([Queue::Dead]) {
             if self.inspect_queue(&queue).await?.is_some_and(|queue| queue.message_count() > 0 || queue.consumer_count() > 0) {
                 return Ok(true);

@@ -6,19 +6,15 @@ use std::{
     task::Poll,
 };
 
-use lapin::{
-    BasicProperties, Confirmation, PublisherConfirm,
-    options::BasicPublishOptions,
-    types::{AMQPValue, FieldTable},
-};
+use lapin::{BasicProperties, Confirmation, PublisherConfirm, options::BasicPublishOptions};
 use rustc_hash::FxHashSet;
 use tokio::time::{Instant, timeout_at};
 
 use super::{
     live::{Channel, to_bus_error},
-    topology::{NOWHERE_KEY, Names, PARTITION_HEADER, PRIORITY_KEY},
+    topology::{NOWHERE_KEY, Names},
 };
-use crate::{Confirm, Error, Message, Route};
+use crate::{Confirm, Error, Message};
 use model::event::cloud_event::MEDIA_TYPE;
 
 /// The AMQP delivery mode for persistent messages, which survive a broker restart.
@@ -28,10 +24,16 @@ type PendingPublish<'a> = Pin<Box<dyn Future<Output = lapin::Result<PublisherCon
 
 /// Publishes a batch in order and waits for the publisher confirms until `deadline`. Returns one outcome per message, in order,
 /// with `TimedOut` for confirms that did not arrive.
-pub(super) async fn publish(channel: &Channel, names: &Names, batch: &[Message], deadline: Instant) -> Vec<Confirm> {
+pub(super) async fn publish(
+    channel: &Channel,
+    names: &Names,
+    partitions: u16,
+    batch: &[Message],
+    deadline: Instant,
+) -> Vec<Confirm> {
     let mut pending: Vec<PendingPublish<'_>> = Vec::with_capacity(batch.len());
     for message in batch {
-        let mut future: PendingPublish<'_> = Box::pin(send(channel, names, message));
+        let mut future: PendingPublish<'_> = Box::pin(send(channel, names, partitions, message));
         // The first poll enqueues the frames. Polling each future once in turn preserves the order of the batch.
         let first = poll_fn(|context| Poll::Ready(future.as_mut().poll(context))).await;
         pending.push(match first {
@@ -84,22 +86,15 @@ pub(super) async fn publish_probe(channel: &Channel, names: &Names, deadline: In
     }
 }
 
-async fn send(channel: &Channel, names: &Names, message: &Message) -> lapin::Result<PublisherConfirm> {
+async fn send(channel: &Channel, names: &Names, partitions: u16, message: &Message) -> lapin::Result<PublisherConfirm> {
     let options = BasicPublishOptions { mandatory: true, ..BasicPublishOptions::default() };
     let properties = BasicProperties::default()
         .with_delivery_mode(PERSISTENT)
         .with_message_id(message.id.as_str().into())
         .with_content_type(MEDIA_TYPE.into());
-    let (exchange, key, properties) = match &message.route {
-        // Bypass the hash exchange, which would choose an ordinary partition.
-        Route::Records { .. } if message.route.is_priority() => (names.deliver(), PRIORITY_KEY, properties),
-        Route::Records { topic, key } => {
-            let mut headers = FieldTable::default();
-            headers.insert(PARTITION_HEADER.into(), AMQPValue::LongString(key.as_str().into()));
-            (names.records(), topic.as_str(), properties.with_headers(headers))
-        }
-        Route::Deliver(subscription) => (names.deliver(), subscription.as_str(), properties),
-    };
+    // Until partitions are declared a record has no queue, and the broker returns it.
+    let nowhere = || (names.deliver(), NOWHERE_KEY.to_owned());
+    let (exchange, key) = message.route.queue(partitions).map_or_else(nowhere, |queue| names.binding(&queue));
     channel.basic_publish(exchange.into(), key.into(), options, &message.body, properties).await
 }
 

@@ -4,8 +4,7 @@
 //! consuming and requeuing would count as a delivery and change the order.
 //!
 //! So a temporary queue is bound next to the real one. It is exclusive to this connection and keeps only the newest [`TAP_QUEUE_LENGTH`]
-//! messages, so it never blocks a publisher. For a partition it is bound to the exchange of all records, because another
-//! queue on the hash ring would move keys.
+//! messages, so it never blocks a publisher.
 
 use std::time::Duration;
 
@@ -20,9 +19,9 @@ use tokio::time::{Instant, timeout_at};
 use super::{
     connect_settings::ConnectSettings,
     live::{connect, with_timeout},
-    topology::{Names, PRIORITY_KEY},
+    topology::Names,
 };
-use crate::{Error, PRIORITY, Queue};
+use crate::{Error, Queue};
 
 /// Number of messages that the tap queue holds before it drops the oldest.
 const TAP_QUEUE_LENGTH: i32 = 1000;
@@ -57,7 +56,7 @@ pub async fn tap(
     let mut arguments = FieldTable::default();
     arguments.insert("x-max-length".into(), AMQPValue::LongInt(TAP_QUEUE_LENGTH));
     let copy = with_timeout(REQUEST_TIMEOUT, channel.queue_declare("".into(), temporary, arguments)).await?;
-    let (exchange, key) = source(&names, queue);
+    let (exchange, key) = names.binding(queue);
     let bind = channel.queue_bind(
         copy.name().clone(),
         exchange.as_str().into(),
@@ -81,14 +80,4 @@ pub async fn tap(
     }
     live.close().await;
     Ok(shown)
-}
-
-/// Returns the exchange that feeds a queue, and the routing key to bind with.
-fn source(names: &Names, queue: &Queue) -> (String, String) {
-    match queue {
-        Queue::Records(PRIORITY) => (names.deliver(), PRIORITY_KEY.to_owned()),
-        Queue::Records(_) => (names.records(), "#".to_owned()),
-        Queue::Deliver(subscription) => (names.deliver(), subscription.to_string()),
-        Queue::Dead => (names.queue(&Queue::Dead), String::new()),
-    }
 }

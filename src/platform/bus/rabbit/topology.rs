@@ -1,25 +1,25 @@
 //! Declares the exchanges and queues on the broker.
 //!
 //! ```text
-//! <prefix>records (topic) -#-> <prefix>partitions (x-consistent-hash over `partitionkey`) -10-> <prefix>records.<n>
+//! <prefix>deliver (direct) -records.<n>-> <prefix>records.<n>, and likewise records.priority
 //! <prefix>deliver (direct) -<subscription>-> <prefix>deliver.<subscription>
-//! <prefix>deliver (direct) -records.priority-> <prefix>records.priority
+//! <prefix>records (topic) -#-> <prefix>records.intake
 //! every queue, on reject or too many deliveries -> <prefix>dead (fanout) -> <prefix>dead
 //! ```
 //!
-//! The topic exchange lets other applications subscribe. The hash exchange picks one partition per key. Adding or removing
-//! partitions moves keys, so drain the queues first, or a moved key briefly loses its ordering.
+//! The hub addresses each queue directly. Only other programs publish to the topic exchange. Adding partitions moves keys, so
+//! drain the queues first, or a moved key briefly loses its ordering.
 
 use std::time::Duration;
 
 use lapin::{
     ExchangeKind,
-    options::{ExchangeBindOptions, ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions},
+    options::{ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions},
     types::{AMQPValue, FieldTable},
 };
 
 use super::live::{Channel, with_timeout};
-use crate::{Error, PRIORITY, Queue, Topology};
+use crate::{Error, Queue, Topology};
 
 /// Number of deliveries after which the broker dead-letters a message. It is practically unlimited, because the hub's own
 /// attempt counter detects poison messages.
@@ -28,13 +28,7 @@ use crate::{Error, PRIORITY, Queue, Topology};
 /// messages if a hub restarts often while a receiver is unavailable. It must be set, because newer brokers default to a low
 /// limit.
 const DELIVERY_LIMIT: i32 = 1_000_000;
-/// Header that the hash exchange reads.
-pub(super) const PARTITION_HEADER: &str = "partitionkey";
-/// Weight of each partition on the hash ring.
-const WEIGHT: &str = "10";
 
-/// Routing key of the priority partition. No receiver can have this name.
-pub(super) const PRIORITY_KEY: &str = "records.priority";
 /// Routing key for health probes. No queue is bound to it.
 pub(super) const NOWHERE_KEY: &str = "records.nowhere";
 
@@ -65,12 +59,23 @@ impl Names {
         format!("{}owner", self.prefix)
     }
 
-    fn partitions(&self) -> String {
+    /// The consistent-hash exchange of version 0.2 and earlier.
+    pub(super) fn hash_exchange(&self) -> String {
         format!("{}partitions", self.prefix)
     }
 
     fn dead(&self) -> String {
         format!("{}dead", self.prefix)
+    }
+
+    /// Returns the exchange that feeds a queue, and the routing key of its binding. No partner can be named like a partition.
+    pub(super) fn binding(&self, queue: &Queue) -> (String, String) {
+        match queue {
+            Queue::Records(_) => (self.deliver(), queue.name()),
+            Queue::Intake => (self.records(), "#".to_owned()),
+            Queue::Deliver(subscription) => (self.deliver(), subscription.to_string()),
+            Queue::Dead => (self.dead(), String::new()),
+        }
     }
 
     /// Declares all exchanges, queues and bindings. `limit` is the timeout of each request.
@@ -80,27 +85,14 @@ impl Names {
         declare.queue(&self.dead(), quorum()).await?;
         declare.bind(&self.dead(), &self.dead(), "").await?;
 
-        let mut hash = FieldTable::default();
-        hash.insert("hash-header".into(), AMQPValue::LongString(PARTITION_HEADER.into()));
         declare.exchange(&self.records(), ExchangeKind::Topic, FieldTable::default()).await?;
-        declare.exchange(&self.partitions(), ExchangeKind::Custom("x-consistent-hash".into()), hash).await?;
-        declare.join(&self.records(), &self.partitions()).await?;
-        for partition in 0..topology.partitions {
-            let name = self.queue(&Queue::Records(partition));
-            declare.queue(&name, self.work_queue_arguments()).await?;
-            declare.bind(&name, &self.partitions(), WEIGHT).await?;
-        }
-
         declare.exchange(&self.deliver(), ExchangeKind::Direct, FieldTable::default()).await?;
-        if topology.partitions > 0 {
-            let name = self.queue(&Queue::Records(PRIORITY));
+        let records = Queue::records(topology.partitions).chain([Queue::Intake]).filter(|_| topology.partitions > 0);
+        let queues: Vec<Queue> = records.chain(topology.subscriptions.iter().cloned().map(Queue::Deliver)).collect();
+        for queue in queues {
+            let (name, (exchange, key)) = (self.queue(&queue), self.binding(&queue));
             declare.queue(&name, self.work_queue_arguments()).await?;
-            declare.bind(&name, &self.deliver(), PRIORITY_KEY).await?;
-        }
-        for subscription in &topology.subscriptions {
-            let name = self.queue(&Queue::Deliver(subscription.clone()));
-            declare.queue(&name, self.work_queue_arguments()).await?;
-            declare.bind(&name, &self.deliver(), subscription.as_str()).await?;
+            declare.bind(&name, &exchange, &key).await?;
         }
         Ok(())
     }
@@ -153,11 +145,5 @@ impl Declare<'_> {
             self.channel.queue_bind(queue.into(), exchange.into(), key.into(), options, FieldTable::default()),
         )
         .await
-    }
-
-    async fn join(&self, from: &str, to: &str) -> Result<(), Error> {
-        let options = ExchangeBindOptions::default();
-        with_timeout(self.limit, self.channel.exchange_bind(to.into(), from.into(), "#".into(), options, FieldTable::default()))
-            .await
     }
 }
