@@ -161,9 +161,9 @@ pub(crate) enum Evidence {
     UnresolvedRejections,
 }
 
-/// Counts the rows in the sandbox database that show a partner exercised one conformance requirement. `subject` is the
-/// partner's slug, or its provider code for evidence about verification answers. `now` is used only to decide which keys are
-/// valid.
+/// Counts the rows in the sandbox database that are `evidence` for one conformance requirement, such as a partner's signed
+/// requests. `subject` is the partner's slug, or its provider code for evidence about verification answers. `now` is used only
+/// to decide which keys are valid.
 pub(crate) async fn count_evidence(store: &Store, evidence: Evidence, subject: &str, now: i64) -> Result<i64, Error> {
     let sql = match evidence {
         Evidence::ValidKeys => return api::repository::count_valid_keys(store, subject, now).await,

@@ -215,10 +215,12 @@ impl RunningHub {
         self.tasks.spawn_on(restart::run(self.cancel.clone(), move |cancel| begin(Arc::clone(&hub), cancel)), runtime);
     }
 
-    /// Reloads adapters and partners: all tasks finish their batch and restart on the same listen addresses.
+    /// Restarts all tasks with the adapters and partners of `hub`, on the same listen addresses. Each task finishes its batch
+    /// first.
     ///
-    /// If that fails, it tries the new partner files alone, so that a schema rejected by the lake cannot keep an agreement
-    /// from ending. If that also fails, it restores the previous configuration.
+    /// If the start fails, it applies only the new partner files, so that a schema rejected by the data lake cannot keep a
+    /// sharing agreement from ending. If that also fails, it restores the previous configuration. A database outage is returned
+    /// as an error without restoring it.
     ///
     /// # Errors
     /// No configuration could be started, or the database is unavailable. The next start reads the current files.

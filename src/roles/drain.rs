@@ -10,8 +10,9 @@ use dead_letters::replay;
 use identity::stewardship::notify;
 
 impl RunningHub {
-    /// Returns whether all sources are fully read, all replays are sent and all queues are empty. It ignores anything
-    /// [paused](Self::paused), and rereads that keep failing although their source responds.
+    /// Returns whether the hub has no work left: all sources are fully read, all replays and backfills are sent, and all queues
+    /// are empty. It ignores [paused](Self::paused) adapters and partners. It also ignores requests to read a source again that
+    /// keep failing although the source responds.
     pub async fn drained(&self) -> bool {
         if !self.idle.iter().all(|(_, idle)| idle.load(Ordering::Acquire)) {
             return false;
@@ -65,8 +66,9 @@ impl RunningHub {
         self.hub.bus.depth(queue).await.is_ok_and(|depth| depth.ready + depth.unsettled == 0)
     }
 
-    /// Returns the paused adapters and partners that may have pending work. That is every paused system that this process
-    /// reads, since only a poll would reveal changes, and every paused partner with queued deliveries or an open backfill.
+    /// Returns the paused adapters and partners that may have pending work. Every paused adapter of this process is included,
+    /// since only a poll would reveal changes. A paused partner is included if it has queued deliveries or an unfinished
+    /// backfill.
     pub async fn paused(&self) -> Vec<(PauseTarget, String)> {
         let read = self.hub.adapters.iter().filter(|_| self.role.covers(Role::Adapters));
         let mut paused: Vec<(PauseTarget, String)> =

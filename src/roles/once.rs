@@ -88,8 +88,9 @@ impl RunningHub {
         }
     }
 
-    /// Waits until the periodic search for deliveries lost from their queues has resent them all, and returns `None`. Returns
-    /// an error if that search fails twice. A faster search would wrongly write off recent deliveries.
+    /// Waits until the periodic search for deliveries lost from their queues has resent them all. Returns `None` on success,
+    /// and an error if that search fails twice. It does not speed up the search, which would then wrongly treat recent
+    /// deliveries as lost.
     async fn wait_for_outstanding(&self) -> Option<Fault> {
         let (before, drained_at) = (self.failed_searches.load(Ordering::Relaxed), clock::millis());
         while self.has_outstanding(drained_at).await {

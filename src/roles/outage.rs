@@ -13,8 +13,9 @@ use runtime::Hub;
 use settings::BusKind;
 
 impl RunningHub {
-    /// Stops all background tasks but keeps the process alive, serving health probes and answering other requests with 503. If
-    /// the SQLite file [is gone](is_database_file_gone), this process may hold the only copy of the latest changes.
+    /// Stops all background tasks but keeps the process alive, serving health probes and answering other requests with 503.
+    /// Used when the SQLite file [was removed or replaced](is_database_file_gone). The process must not exit then, because it
+    /// may hold the only copy of the latest changes.
     pub(super) async fn suspend_roles(&mut self) {
         tracing::error!(code = %db::UNREACHABLE, "the database no longer accepts writes: all roles are suspended until the hub is restarted");
         self.halt().await;

@@ -25,7 +25,8 @@ pub(crate) const BATCH: Batcher = Batcher { max: 512, enough: 512, wait: Duratio
 const MAX_ID_CHARS: usize = 63;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-/// Forwards the intake queue until cancelled. Several processes may run this, because the queue has a single active consumer.
+/// Moves records from `records.intake`, the queue that external publishers feed, to their partitions until cancelled. Retries
+/// after an error. Several processes may run this, because the queue has a single active consumer.
 pub fn run(bus: Arc<dyn Bus>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !cancel.is_cancelled() {
@@ -47,8 +48,11 @@ async fn session(bus: &dyn Bus, cancel: &CancellationToken) -> Result<(), Error>
     Ok(())
 }
 
-/// Publishes a consumed batch unchanged along the routes that `route` chooses, in the order of each key, and acknowledges it once
-/// the bus has stored it. A message that is not an event is forwarded too, so that the router rejects it with an error code.
+/// Republishes each consumed message unchanged to the destination that `route` chooses, and acknowledges the batch once the bus
+/// has stored it. Order is kept per partition key.
+///
+/// A non-event is forwarded too, so that the router rejects it with an error code. If a message is too large, it is
+/// dead-lettered and the rest are requeued.
 pub(crate) async fn forward(
     bus: &dyn Bus,
     consumer: &mut dyn Consumer,

@@ -19,12 +19,14 @@ pub enum Route {
 }
 
 impl Route {
-    /// Returns the route of an event to the router.
+    /// Returns the route that sends `event` to the router. The route consists of the event's routing key and partition key,
+    /// which select the record queue.
     pub fn of_record(event: &Event) -> Self {
         Self::Records { topic: event.routing_key(), key: event.partitionkey.clone() }
     }
 
-    /// Returns the queue that this route leads to on a bus with this many partitions. `None` for a record if there are none.
+    /// Returns the destination queue: the partner's queue for a delivery, and for a record the priority partition or the
+    /// partition of its key. Returns `None` for a non-priority record if `partitions` is 0.
     pub(crate) fn queue(&self, partitions: u16) -> Option<Queue> {
         match self {
             Self::Records { .. } if self.is_priority() => Some(Queue::Records(PRIORITY)),
@@ -33,7 +35,7 @@ impl Route {
         }
     }
 
-    /// Returns whether the record goes to the priority partition.
+    /// Returns whether this is the route of a disaster report, the only kind of record that goes to the priority partition.
     pub fn is_priority(&self) -> bool {
         matches!(self, Self::Records { topic, .. } if PRIORITY_TOPICS.iter().any(|dataset| topic.starts_with(dataset)))
     }

@@ -23,7 +23,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(10);
 pub struct SettledCounts(Mutex<BTreeMap<String, u64>>);
 
 impl SettledCounts {
-    /// Returns the counts and resets them to zero.
+    /// Returns how many messages were acknowledged or dead-lettered, by queue name, and resets the counts to zero.
     pub fn take(&self) -> BTreeMap<String, u64> {
         std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -58,10 +58,10 @@ pub async fn publish_all(bus: &dyn Bus, batch: Vec<Ordered>, cancel: &Cancellati
     matches!(publish(bus, batch, cancel).await, PublishOutcome::All)
 }
 
-/// Publishes a batch without retries, for callers that retry from an outbox.
+/// Publishes a batch without retries, for callers that retry from an outbox. Returns the messages to retry: each one whose
+/// confirmation is not in `accepted`, and the later messages with the same ordering key.
 ///
-/// Returns the messages to retry: each one whose confirmation is not in `accepted`, and the later messages with the same
-/// ordering key. Such a later message is not sent if it belongs to a later publishing round.
+/// The batch is sent in rounds, one after another. Once a key has failed, its messages in later rounds are not sent.
 pub async fn try_once(bus: &dyn Bus, batch: Vec<Ordered>, accepted: &[Confirm]) -> Vec<Ordered> {
     let mut remaining: Vec<Ordered> = Vec::new();
     for mut round in split_into_rounds(batch) {

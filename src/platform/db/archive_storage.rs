@@ -10,7 +10,9 @@ pub trait ArchiveStorage: Send + Sync {
 
     async fn get(&self, name: &str) -> std::io::Result<Vec<u8>>;
 
-    /// Returns whether the first file of a new ledger archive may be written to this storage. The default is true.
+    /// Returns whether the first file of a new ledger archive may be written to this storage. The default is true. A storage on
+    /// a network share returns false unless its marker file is readable, because an unmounted share looks like an empty
+    /// archive.
     async fn may_begin(&self) -> bool {
         true
     }

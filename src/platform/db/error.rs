@@ -234,7 +234,8 @@ impl ServerMisconfiguration {
         }
     }
 
-    /// Converts the problem to a user-facing error with a hint.
+    /// Converts this PgBouncer misconfiguration or missing `CONNECT` permission to a user-facing error, with a hint on how to
+    /// fix it.
     pub fn fault(self) -> Fault {
         let (code, hint) = match self {
             Self::Pooler => (

@@ -65,9 +65,11 @@ impl FileGuard {
         if self.is_lost.load(Ordering::Acquire) { Err(Error::Unreachable(FILE_GONE.to_owned())) } else { Ok(()) }
     }
 
-    /// Starts watching the SQLite file and its WAL before the first transaction. Before later ones, checks that both are still
-    /// in place if the previous transaction failed before its own check, as on a full disk, because the pool may now open a new
-    /// connection.
+    /// Fails if the SQLite file or its WAL is found to be removed or replaced before a transaction. The first call only starts
+    /// watching the files.
+    ///
+    /// Later calls inspect the files only if the previous transaction failed before its own check, as on a full disk, because
+    /// the pool may now open a new connection.
     pub(super) async fn before_transaction(&self, readers: &AnyPool) -> Result<(), Error> {
         self.ensure_intact()?;
         let mut guarded = self.guarded.lock().await;

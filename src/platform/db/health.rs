@@ -106,7 +106,8 @@ pub async fn estimate_duration(url: &str, pending: &[MigrationInfo], timeout: Du
     Ok(Duration::from_secs(rows / ROWS_PER_SECOND))
 }
 
-/// Runs SQLite's `quick_check` and returns whether it passed, or `None` if the file is too large to check.
+/// Runs SQLite's `quick_check` and returns whether it passed. Returns `None` if the file is larger than 256 MiB, which is too
+/// large to check, or the check gives no answer.
 ///
 /// # Errors
 /// The database cannot be used.

@@ -24,7 +24,8 @@ pub struct Index {
     pub repair_sql: String,
 }
 
-/// Returns the missing and invalid indexes of a fully migrated database.
+/// Returns the indexes that the migrations create but that are missing or invalid in the database at `url`, each with the SQL
+/// that repairs it. The database must be fully migrated.
 ///
 /// # Errors
 /// The database cannot be used.
@@ -71,7 +72,8 @@ fn expected(postgres: bool) -> Vec<Index> {
     all
 }
 
-/// Extracts the primary key and unique columns from a `CREATE TABLE` statement.
+/// Returns the indexes that a `CREATE TABLE` statement creates implicitly: one for the primary key and one for each `UNIQUE`
+/// column. They have PostgreSQL's default names, such as `<table>_pkey`.
 fn keys(table: &str, statement: &str) -> Vec<Index> {
     let key = |name: &str, kind: &str, columns: &str| Index {
         name: format!("{table}_{name}"),

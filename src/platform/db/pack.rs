@@ -37,7 +37,8 @@ impl Pack {
         compressed.starts_with(&MAGIC).then(|| zstd::stream::decode_all(compressed))?.ok().map(Self)
     }
 
-    /// Returns the strings in order, or `None` if the last one is truncated.
+    /// Splits this decompressed pack into its length-prefixed byte strings, in order. Returns `None` if the last one is
+    /// truncated.
     pub fn texts(&self) -> Option<Vec<&[u8]>> {
         let (mut texts, mut rest) = (Vec::new(), self.0.as_slice());
         while !rest.is_empty() {

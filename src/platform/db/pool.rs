@@ -33,7 +33,7 @@ const SLOW: Duration = Duration::from_secs(1);
 /// The number of times that a login is polled in a row, which takes a few milliseconds.
 const EAGER_POLLS: usize = 64;
 
-/// Polls a future that may log in to the database many times in a row, without waiting for wake-ups.
+/// Wraps a future that may log in to the database, so that each wake-up polls it up to 64 times in a row.
 ///
 /// sqlx hashes a password in about 800 steps and yields to all other tasks after each. In a busy process a login would exceed
 /// its caller's timeout, just when another connection is needed. Neither `unconstrained` nor a separate task prevents that.
@@ -102,8 +102,8 @@ pub(super) async fn sqlite(file: &AnyConnectOptions) -> Result<[AnyPool; 2], Err
     Ok([readers, cached(1, 32).connect_lazy_with(file.clone())])
 }
 
-/// Diagnoses a SQLite file that is slow to open, because a pool retries every failure and reports only a timeout. A busy file
-/// is not an error.
+/// Opens a SQLite file directly to find out why its pool is slow to open, because a pool retries every failure and reports only
+/// a timeout. Fails if the file cannot be opened, is damaged, or is on a full or failing disk. A busy file is not an error.
 async fn is_usable(file: &AnyConnectOptions) -> Result<(), Error> {
     let mut connection = AnyConnection::connect_with(file).await?;
     let tried = sqlx::query("PRAGMA journal_mode = WAL").execute(&mut connection).await;

@@ -83,17 +83,17 @@ impl Drop for PooledConnection {
     }
 }
 
-/// Rolls back if needed and returns the connection to the pool. If this future is dropped, the connection is closed and its
-/// slot freed.
+/// Returns the connection to the pool, after a rollback if `is_open` says that a transaction is still open. If this future is
+/// dropped, the connection is closed and its slot freed.
 async fn release(mut connection: PoolConnection<Any>, is_open: bool) {
     if !is_open || execute_raw(&mut connection, "ROLLBACK").await.is_ok() {
         Box::pin(connection.return_to_pool()).await;
     }
 }
 
-/// Completes once the PostgreSQL server runs no statement as old as this wait, which means that a connection still awaiting a
-/// reply is dead. Checks every five seconds. Keeps waiting while the server is unreachable, because freeing a pool slot would
-/// not help.
+/// Completes when a connection that is awaiting a reply must be dead, because PostgreSQL is running no statement old enough to
+/// be its query. Asks the server every five seconds. Keeps waiting while the server is unreachable, because freeing a pool slot
+/// would not help.
 async fn wait_until_dead(pool: AnyPool) {
     let since = Instant::now();
     loop {

@@ -65,7 +65,8 @@ pub(super) async fn find_primary(urls: &[String]) -> Option<usize> {
     newest(&probe_all(&mut probes).await, 0).map(|(index, _)| index)
 }
 
-/// Creates a lazy pool that accepts connections only to the primary.
+/// Creates a PostgreSQL pool of up to `connections` that connects on first use. It rejects connections to a standby or a former
+/// primary, and drops those opened before the last failover recorded in `current`.
 fn pool(connections: u32, server: AnyConnectOptions, current: &Shared) -> AnyPool {
     let (for_connect, for_acquire) = (Arc::clone(current), Arc::clone(current));
     pool::with_buffer_shrinking(AnyPoolOptions::new())
@@ -159,7 +160,8 @@ impl ServerProbe {
         Self { options, connection: None, rejection: None }
     }
 
-    /// Returns the server's timeline: empty for a standby, `None` if it does not respond.
+    /// Queries this PostgreSQL server and returns its WAL timeline ID if it is a primary. Returns an empty string for a
+    /// standby, and `None` if the probe fails. If the server rejected the connection, the error is kept in `self.rejection`.
     async fn probe(&mut self) -> Option<String> {
         let attempt = with_probe_timeout(async {
             // Take the connection out during the probe, so that one that timed out is not reused.
@@ -178,7 +180,8 @@ impl ServerProbe {
     }
 }
 
-/// Returns whether a connection error is permanent, so that retrying would not help.
+/// Returns whether retrying a failed database connection would not help: the login or database name was rejected, the TLS
+/// settings are unusable, or the server's certificate was rejected.
 fn is_permanent(error: &sqlx::Error) -> bool {
     login_rejection(error).is_some() || unusable(error).is_some() || certificate_rejection(&error.to_string()).is_some()
 }

@@ -19,8 +19,9 @@ pub fn sends_to(partner: &str) -> String {
     format!("sends.{partner}")
 }
 
-/// Returns the processes that may still route records with their reported configuration. An embedded bus has one process at a
-/// time, so only the latest counts there.
+/// Filters `processes` to those that may still be routing records: they have the router role, have not stopped, and sent a
+/// heartbeat in the last minute. An embedded bus has one process at a time, so only the router with the latest heartbeat counts
+/// there.
 pub fn routers(mut processes: Vec<Process>, bus: BusKind) -> Vec<Process> {
     processes.retain(|process| process.covers("router"));
     if bus == BusKind::Embedded {
@@ -50,15 +51,17 @@ pub fn digest(hash: &KeyedHash, text: &str) -> String {
     digest
 }
 
-/// Returns whether a value that cannot be decrypted is damaged, and not just encrypted with newer keys. That holds if all
-/// `processes` of the last day report the key fingerprint `digest`, and `sealed_at` (the encryption time, Unix milliseconds) is
-/// over a minute ago, so its writer has sent a heartbeat since.
+/// Returns whether a value that cannot be decrypted is damaged, and not just encrypted with newer keys.
+///
+/// That holds if `digest` is the only key fingerprint that the last day's `processes` report, and the value is over a minute
+/// old. Its writer has then sent a heartbeat since `sealed_at`, the encryption time in Unix milliseconds.
 pub fn is_damaged(processes: &[Process], digest: &str, sealed_at: i64) -> bool {
     let digests: Vec<&String> = processes.iter().filter_map(|process| process.plans.get(KEYS)).collect();
     !digests.is_empty() && digests.iter().all(|digests| *digests == digest) && sealed_at < clock::millis() - REDELIVERY_AFTER_MS
 }
 
-/// Returns whether a key rotation is in progress: a possibly running process has different keys from the newest process.
+/// Returns whether a key rotation is in progress: some running process has different keys from the most recently started one. A
+/// process counts as running if it has not stopped and sent a heartbeat in the last minute.
 pub fn keys_differ(processes: &[Process]) -> bool {
     let with_keys = processes.iter().filter_map(|process| Some((process, process.plans.get(KEYS)?)));
     let last = with_keys.clone().max_by_key(|(process, _)| process.started_at).map(|(_, keys)| keys);

@@ -47,14 +47,14 @@ pub async fn queue_depths(store: &Store) -> Result<Vec<QueueDepth>, Error> {
     Ok(rows.iter().map(depth).collect())
 }
 
-/// Returns the stored number of messages of every queue.
+/// Returns the last sampled depth of every queue, by queue name, from the `queue_depth` table.
 pub async fn messages_by_queue(tx: &mut Tx) -> Result<BTreeMap<String, u64>, Error> {
     let rows = tx.read("SELECT queue, messages FROM queue_depth", &[]).await?;
     Ok(rows.iter().map(|row| (row.text(0), u64::try_from(row.int(1)).unwrap_or_default())).collect())
 }
 
-/// Stores the queue depth samples taken at `at` (Unix milliseconds), adding their settled counts to the running totals. Returns
-/// the updated row of each sampled queue, which covers all processes.
+/// Stores the queue depth samples taken at `at` (Unix milliseconds). Each sample's `settled` (messages acknowledged or
+/// dead-lettered) is added to the queue's running total for all processes. Returns the updated row of each sampled queue.
 pub async fn record_queue_samples(tx: &mut Tx, samples: &[QueueSample<'_>], at: i64) -> Result<Vec<QueueDepth>, Error> {
     let rows: Value = samples.iter().map(|one| json!([one.queue, one.messages, one.settled, one.oldest_at])).collect();
     let sql = "INSERT INTO queue_depth (queue, messages, at, settled, oldest_at) \
@@ -91,9 +91,10 @@ pub async fn record_queues_sampled_after(store: &Store, time: i64) -> Result<boo
     Ok(!store.read(sql, &[time.into()]).await?.is_empty())
 }
 
-/// Returns whether any `records.*` queue may still hold a message that arrived by `arrived_by`: its oldest message is that old,
-/// or its depth was last sampled by `sampled_by`, too early to show the message. Samples taken by `expired_by` are ignored. All
-/// times are Unix milliseconds.
+/// Returns whether any `records.*` queue may still hold a message that arrived at or before `arrived_by`. That is so if its
+/// oldest message is that old, or if its last depth sample is too old to tell (at or before `sampled_by`).
+///
+/// Queues last sampled at or before `expired_by` are ignored. All times are Unix milliseconds.
 pub async fn record_queues_may_hold(store: &Store, expired_by: i64, sampled_by: i64, arrived_by: i64) -> Result<bool, Error> {
     let sql = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 \
                AND (at <= $2 OR messages > 0 AND COALESCE(oldest_at, 0) <= $3)";
@@ -152,7 +153,8 @@ pub(crate) async fn skipped_file_number(tx: &mut Tx, day: &str) -> Result<i64, E
     Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
-/// Makes SQLite write without changing any data. Setting the version rewrites the first page.
+/// Forces SQLite to write without changing any data, to test that it accepts writes. It sets `PRAGMA user_version` to its
+/// current value, which rewrites the file's first page.
 pub(crate) async fn rewrite_first_page(tx: &mut Tx) -> Result<(), Error> {
     let version = tx.read("PRAGMA user_version", &[]).await?.first().map_or(0, |row| row.int(0));
     tx.execute(&format!("PRAGMA user_version = {version}"), &[]).await.map(drop)

@@ -8,7 +8,7 @@ pub struct Row(pub(super) AnyRow);
 /// The getters panic if a column is missing or has another type, because that is a bug. The task ends and its messages are
 /// redelivered. Returning an empty value would corrupt data.
 impl Row {
-    /// Text of a column; empty when NULL.
+    /// Returns the text in the zero-based `column`, or an empty string for NULL.
     #[track_caller]
     pub fn text(&self, column: usize) -> String {
         self.optional_text(column).unwrap_or_default()
@@ -35,7 +35,7 @@ impl Row {
         self.0.try_get(column).ok()
     }
 
-    /// Number of a BIGINT column; 0 when NULL.
+    /// Returns the BIGINT value in the zero-based `column`, or 0 for NULL.
     #[track_caller]
     pub fn int(&self, column: usize) -> i64 {
         self.0.get::<Option<i64>, _>(column).unwrap_or_default()

@@ -40,7 +40,8 @@ pub trait Cells {
 }
 
 impl Rows {
-    /// Adds a row: a tuple, or one value alone.
+    /// Appends a row to this batch for a `{rows}` SQL placeholder. A tuple gives one cell per element, and any other value
+    /// gives a single cell.
     pub fn push(&mut self, row: impl Cells) {
         let before = self.cells.len();
         row.put(self);
@@ -117,8 +118,9 @@ impl Rows {
     }
 }
 
-/// Rewrites `{rows}` and `value ->> n` in SQL for SQLite, where the batch is bound as [`Rows::jsonb`] or JSON text. Fields are
-/// addressed by path, because SQLite would build a path from a bare index for every cell, a third of its cost.
+/// Rewrites a batch query for SQLite: `{rows}` becomes `jsonb_each($1)`, and `value ->> 0` becomes `value ->> '$[0]'`. The
+/// batch is bound as [`Rows::jsonb`] or JSON text. With a bare index, SQLite would build that path for every cell, a third of
+/// the cell's cost.
 pub(super) fn over_jsonb(sql: &str) -> String {
     replace_numbered(&sql.replace("{rows}", "jsonb_each($1)"), FIELD, |index| format!("{FIELD}'$[{index}]'"))
 }

@@ -25,11 +25,11 @@ pub const BY_ROOT: Code = Code::new(1047);
 /// owned by `nobody`.
 const SERVICE_UIDS: std::ops::Range<u32> = 1..1_000;
 
-/// Returns a warning if the process is root and the data directory, or its closest existing ancestor, belongs to a service
-/// user.
+/// Returns a warning if the process is root and the data directory, or its closest existing ancestor, belongs to a service user
+/// (UID 1 to 999). That user could not use the files that root creates.
 ///
-/// This is not an error and privileges are not dropped, because a hub may have run this way for years with root-only files
-/// and ports.
+/// This is not an error and privileges are not dropped, because a hub may have run this way for years with root-only files and
+/// ports.
 pub fn root_user_warning(data: &Path) -> Option<Fault> {
     let absolute = std::path::absolute(data).ok()?;
     let owner = absolute.ancestors().find_map(|folder| fs::metadata(folder).ok())?.uid();
@@ -72,8 +72,9 @@ pub fn set_umask(data: &Path, lake: &Path) {
     rustix::process::umask(Mode::from_raw_mode(0o077 & !shared));
 }
 
-/// Rewrites a path under `folder` so that it starts with `folder` as written. One of the two may be relative or go through a
-/// symlink. Other paths are returned unchanged.
+/// Rewrites `path` to start with `folder` as written, if it is inside that folder once relative paths and symlinks are
+/// resolved. For example, `/srv/data/inbox` becomes `data/inbox` if `folder` is `data` and resolves to `/srv/data`. Other paths
+/// are returned unchanged.
 fn rebase_path(folder: &Path, path: &Path) -> PathBuf {
     let below = || Some(folder.join(path.canonicalize().ok()?.strip_prefix(folder.canonicalize().ok()?).ok()?));
     if path.starts_with(folder) { path.to_owned() } else { below().unwrap_or_else(|| path.to_owned()) }

@@ -24,7 +24,8 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     text(&fs::read(path)?)
 }
 
-/// Reads a PEM file as UTF-8 bytes. Content that is not text is returned unchanged, for the library to judge.
+/// Reads a PEM file and returns its content converted to UTF-8. Repairs a byte order mark or missing line break between
+/// concatenated blocks. Content that is not text is returned unchanged, for the caller's parser to judge.
 pub fn bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
     // Concatenated files may keep their byte order marks or lack a line break, which would hide the next certificate.
     let unmarked = |text: String| {
@@ -130,8 +131,9 @@ fn has_utf8(bytes: &[u8]) -> bool {
         || lines(bytes).any(|line| str::from_utf8(line).is_ok_and(|line| has(line, RUN / 2)))
 }
 
-/// Returns whether the path definitely does not exist. Unlike `!exists()`, permission and disk errors do not count. An
-/// inaccessible working directory, such as root's after `sudo -u`, counts as empty.
+/// Returns whether the path definitely does not exist. Unlike `!exists()`, it returns false on permission and disk errors. As
+/// an exception, every relative path counts as missing if the working directory is inaccessible, such as root's after
+/// `sudo -u`.
 pub fn is_missing(path: &Path) -> bool {
     fs::metadata(path).is_err_and(|error| is_not_found(&error)) || (path.is_relative() && !Path::new(".").exists())
 }

@@ -20,7 +20,8 @@ const SQL_PARAMETERS: [&str; 8] =
 /// The valid values of `PGSSLMODE`, which may also be unset.
 const PG_SSL_MODES: [&str; 7] = ["", "disable", "allow", "prefer", "require", "verify-ca", "verify-full"];
 
-/// The query parameters of a URL, which may name several servers. Text after a `?` in an unencoded password is not returned.
+/// Returns the query parameters of a URL as undecoded (name, value) pairs. The URL may name several servers. Returns nothing if
+/// its password has an unescaped `?`, `#` or `/`, because the apparent query may then be part of the password.
 pub fn parameters(url: &str) -> impl Iterator<Item = (&str, &str)> {
     let query = url.split_once('?').filter(|_| !multi_host::has_bare_password(url)).map_or("", |(_, query)| query);
     query.split('&').filter_map(|pair| pair.split_once('='))

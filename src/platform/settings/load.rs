@@ -131,8 +131,8 @@ impl Config {
             .collect()
     }
 
-    /// Returns whether the hub may have run before with these settings. An explicit key file, which is usually mounted, gives
-    /// no evidence either way and counts as yes.
+    /// Returns whether the hub may have run before with these settings, judged by whether its key file exists. Always true if
+    /// `keys.file` is set, because such a file is usually mounted and gives no evidence either way.
     fn may_have_keys(&self) -> bool {
         !self.keys.file.as_os_str().is_empty() || self.key_file().exists()
     }

@@ -14,7 +14,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// The desired open file limit, the same as in the packaged service.
 const OPEN_FILE_LIMIT: u64 = 65_536;
 
-/// Returns the number of usable CPUs, limited to `cap` unless `TOKIO_WORKER_THREADS` is higher.
+/// Returns the number of usable CPUs, but at most the larger of `cap` and `TOKIO_WORKER_THREADS`.
 ///
 /// The allocator keeps memory per thread, and a pod without a CPU limit sees all 128 CPUs of its node. Per-CPU resources could
 /// then exceed its memory limit.

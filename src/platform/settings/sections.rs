@@ -97,11 +97,11 @@ pub struct Paths {
 }
 
 impl Paths {
-    /// Points each default `[paths]` folder that is missing from the working directory to its counterpart in `folder`, if that
-    /// exists.
+    /// Redirects `[paths]` settings to `folder`, for example `config/partners` to `<folder>/partners`. A setting changes only
+    /// if it has its default value, that path is missing, and the replacement exists.
     ///
-    /// The working directory may be inaccessible, such as root's after `sudo -u`. Reading a policy there would fail, so the
-    /// policy path then always moves to `folder`, where a missing policy falls back to the built-in one.
+    /// If `is_cwd_inaccessible`, as after `sudo -u`, the policy path moves even if the replacement is missing. Reading a policy
+    /// in the working directory would fail, whereas a missing policy falls back to the built-in one.
     pub(super) fn fall_back_to(&mut self, folder: &Path, is_cwd_inaccessible: bool) {
         let defaults = [
             (&mut self.adapters, "adapters"),

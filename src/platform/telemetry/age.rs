@@ -41,7 +41,8 @@ struct ArrivalHistory {
 }
 
 impl QueueAges {
-    /// Returns the arrival time of the oldest message as of the last sample, or `None` if the queue was never sampled.
+    /// Returns the estimated arrival time of the oldest message in `queue`, as of its last depth sample. Returns `None` if the
+    /// queue was never sampled.
     pub fn oldest_at(&self, queue: &str) -> Option<i64> {
         self.0.get(queue).map(|history| history.oldest_at)
     }

@@ -86,8 +86,8 @@ pub fn forget(slugs: impl IntoIterator<Item = (Label, String)>) {
     registered.retain(|_, labels| !labels.is_empty());
 }
 
-/// Returns whether `name` is the `system`, `subscription` or `queue` metric label and its value `text` is no longer in the
-/// configuration. The value `other` never counts.
+/// Returns whether the metric label `name` with the value `text` refers to a source system, partner or queue that is no longer
+/// configured. Returns false for all other labels, and for the value `other`.
 pub(super) fn is_forgotten(name: &str, text: &str) -> bool {
     let is_named = |labels: &[Label]| labels.iter().any(|label| label.name() == name);
     is_named(&[Label::System, Label::Subscription, Label::Queue])

@@ -25,7 +25,8 @@ pub(super) fn sample(metric: Metric) -> Option<(Vec<LabelValue>, f64)> {
     Some((Vec::new(), value))
 }
 
-/// The first number of the line that starts with `name`.
+/// Finds the first line of `text` that starts with `name`, and parses the next word as a number. For example, `VmRSS: 1024 kB`
+/// gives 1024 for `VmRSS:`. Returns `None` if there is no such line or number.
 fn number_after(text: &str, name: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_whitespace().next()?.parse().ok()

@@ -121,7 +121,8 @@ pub fn loads_held(system: &System, loads: u64) {
     set(Metric::LoadsHeld, vec![LabelValue::system(system)], loads as f64);
 }
 
-/// Sets the gauge of records that the last audit found in the source system but that never arrived at the hub.
+/// Sets the gauge of a source system's records that never arrived at the hub, as found by the last comparison of the source
+/// with the hub (a source audit).
 pub fn records_missing(system: &System, records: u64) {
     set(Metric::RecordsMissing, vec![LabelValue::system(system)], records as f64);
 }
@@ -164,7 +165,8 @@ pub fn certificate_days(days: i64) {
     set(Metric::CertificateDays, Vec::new(), days as f64);
 }
 
-/// Sets the days until the known workday calendar ends.
+/// Sets the gauge of days until the hub's calendar of working days ends. It is negative in a year whose official holiday notice
+/// is missing.
 pub fn workdays_days(days: i64) {
     set(Metric::WorkdaysDays, Vec::new(), days as f64);
 }
@@ -174,7 +176,8 @@ pub fn dead_letter(stage: Stage, code: Code) {
     add(Metric::DeadLetters, vec![stage.label(), LabelValue::code(code)], 1);
 }
 
-/// Sets the number of open dead letters by stage and state.
+/// Sets the gauges of unresolved dead letters by pipeline stage and state. A combination that is missing from `counts` is set
+/// to 0.
 pub fn dead_letters_open(counts: &BTreeMap<(Stage, &str), u64>) {
     for (stage, state) in OPEN {
         let count = counts.get(&(stage, state)).copied().unwrap_or_default();
@@ -232,7 +235,8 @@ pub fn loop_repeated() {
     add(Metric::BatchesRepeated, vec![LabelValue::constant(Label::Stage, "loop")], 1);
 }
 
-/// Counts a failed background job of `lake`, `archive` or `supervision`.
+/// Adds one to the counter of failed background jobs. `part` names the component whose job failed: `lake`, `archive` or
+/// `supervision`.
 pub fn upkeep_failed(part: &'static str) {
     add(Metric::UpkeepFailures, vec![LabelValue::constant(Label::Part, part)], 1);
 }

@@ -7,7 +7,8 @@ use std::{
 
 use super::log::ALLOWED;
 
-/// Lists all source files except this one and the log's tests, which break the rules on purpose.
+/// Lists the source files to check against the logging rules. It omits this file and the log's tests, which break the rules on
+/// purpose.
 fn sources() -> Vec<PathBuf> {
     let mut files = Vec::new();
     walk(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."), &mut files);
@@ -26,7 +27,7 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// The arguments of every call of a macro that logs or makes a span.
+/// Finds every `tracing::` macro call in the Rust code `source`, except `enabled!`, and returns the list of arguments of each.
 fn calls(source: &str) -> Vec<Vec<String>> {
     let mut calls = Vec::new();
     for (start, _) in source.match_indices("tracing::") {

@@ -52,8 +52,9 @@ impl Context {
         &self.0
     }
 
-    /// Returns the context for a delivery in the same trace. The span id is a part of the delivery id, so that each can be
-    /// found from the other.
+    /// Returns the trace context for a delivery: the same trace ID and sampling flag, with a new span ID. The span ID is 16 hex
+    /// digits of the delivery ID, so that each can be found from the other. If those are not valid, a hash of the delivery ID
+    /// is used.
     pub fn at_delivery(&self, delivery: &DeliveryId) -> Self {
         let span = span_in(delivery.as_str()).unwrap_or_else(|| derive("delivery", delivery.as_str(), 8));
         // Keep the sampling decision of the first process.

@@ -5,7 +5,9 @@
 
 use url::Url;
 
-/// Returns the parameters to append to a database URL. sqlx uses the last of two parameters with the same meaning.
+/// Returns the TLS parameters to append to a PostgreSQL or MySQL URL. If a CA is configured, a mode that would not verify it is
+/// raised to `verify-ca`. Full verification without a CA gets the system's CA file. Appending is enough, because sqlx uses the
+/// last of two parameters with the same meaning.
 ///
 /// - A CA file turns verification on. sqlx would otherwise ignore the file and trust any server.
 /// - Host name verification without a CA file uses the system's CAs. Verification of the CA alone never does, because anyone can get

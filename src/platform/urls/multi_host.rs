@@ -51,9 +51,9 @@ pub fn is_origin(url: &str) -> bool {
 /// The hint for a URL that [`has_bare_password`] detects.
 pub const ENCODE_PASSWORD: &str = "percent-encode user and password: `#` is `%23`, `/` is `%2F`, `?` is `%3F`, `@` is `%40`";
 
-/// Returns whether an unescaped `#`, `/` or `?` in the password ends the host part early. For example,
-/// `postgres://reader:12#cd@db/a` would connect to port 12 of host `reader`. An `@` that could belong to a name or a
-/// parameter value is accepted.
+/// Returns whether an unescaped `#`, `/` or `?` in the URL's password ends the host part early. For example,
+/// `postgres://reader:12#cd@db/a` would connect to port 12 of host `reader`. Returns false if the later `@` could belong to a
+/// name or a parameter value.
 pub fn has_bare_password(url: &str) -> bool {
     let Some((scheme, rest)) = url.split_once("://").filter(|(scheme, _)| !scheme.contains(':') && *scheme != "sqlite") else {
         return false;

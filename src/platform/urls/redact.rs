@@ -62,7 +62,8 @@ pub fn without_secrets(text: &str) -> String {
     format!("{scheme}://{}{location}", user.unwrap_or_default())
 }
 
-/// Returns whether a server has a non-numeric port, which may be `user:password` with the `@` missing.
+/// Returns whether any host in a URL's `authority` has a non-numeric port. Such a `host:port` may really be `user:password`
+/// with the `@` missing.
 fn has_odd_port(authority: &str) -> bool {
     let servers = authority.rsplit('@').next().unwrap_or_default().split(';').next().unwrap_or_default();
     let is_odd = |server: &str| {

@@ -37,8 +37,9 @@ struct KeyDeadLetters {
 }
 
 impl BatchDeadLetters {
-    /// Loads, in one query, the dead letters that concern a `batch` of `(partition key, event id)`: the oldest that block those
-    /// keys, and the events' own. Only those of `stage` and the receiver `subscription` (empty for the router) count.
+    /// Loads, in one query, the dead letters needed to process a `batch` of `(partition key, event id)` pairs in order. These
+    /// are each event's own dead letters, and the oldest ones that hold back newer messages with those keys. Only the pipeline
+    /// `stage` and the receiver `subscription` (empty for the router) are searched.
     pub async fn look_up(store: &Store, stage: &str, subscription: &str, batch: &[(&str, &str)]) -> Result<Self, Error> {
         let mut dead_letters = Self::default();
         for (key, dead_letter) in repository::of_batch(store, stage, subscription, batch).await? {

@@ -62,9 +62,9 @@ pub struct FilingResult {
     pub new: usize,
 }
 
-/// Stores dead letters with encrypted bodies in a transaction, idempotently, and returns which were created or reopened. A
-/// replayed or discarded dead letter is reopened and keeps its position among those of its partition key. A body that retention
-/// removed is restored.
+/// Encrypts and stores dead letters in `tx`, idempotently, and returns which were created or reopened. If a dead letter with
+/// the same ID was replayed or discarded, it is reopened and keeps its position among those of its partition key. A body that
+/// retention removed is restored.
 pub async fn file(tx: &mut Tx, keys: &Keys, dead_letters: &[DeadLetter]) -> Result<FilingResult, Error> {
     // Deduplicate the batch, because an upsert must not touch a row twice.
     let mut ids = FxHashSet::default();

@@ -83,7 +83,8 @@ fn mask_except(value: &mut Value, shown: &[&str]) {
     }
 }
 
-/// Returns whether a string looks like an enum value, such as `abandoned` or `true`, which its length would reveal.
+/// Returns whether a string looks like an enum value, such as `abandoned` or `true`: only lower-case ASCII letters, `-` and
+/// `_`. Masking hides the length of such a string, because the length would reveal the value.
 pub fn is_choice(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_lowercase() || matches!(c, '-' | '_'))
 }

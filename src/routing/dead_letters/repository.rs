@@ -52,7 +52,8 @@ pub struct Filter {
 }
 
 impl Filter {
-    /// Returns the SQL condition over parameters `$1`..`$8`. An empty parameter matches everything.
+    /// Returns this filter as a SQL condition on dead letters. Its parameters `$1` to `$8` are the ID, state, source system,
+    /// receiver, error code, stage, dataset and division prefix. An empty parameter matches everything.
     pub fn condition(&self) -> String {
         // Under an `OR`, a generic query plan cannot use the primary key, and all SQLite plans are generic.
         let id = if self.id.as_deref().is_none_or(str::is_empty) { "$1 = ''" } else { "id = $1" };
@@ -466,7 +467,7 @@ pub(crate) struct ChangedDeadLetter {
 }
 
 impl ChangedDeadLetter {
-    /// Reads the columns of [`RETURNING`].
+    /// Builds the description of a changed dead letter from a result row with the columns of [`RETURNING`].
     fn of(row: &Row) -> Self {
         Self {
             event_id: row.text(0),
@@ -502,8 +503,8 @@ pub(crate) async fn decide(
     Ok(rows.iter().map(ChangedDeadLetter::of).collect())
 }
 
-/// Sets the dead letters with these `ids` that are parked or rejected back to `underway`, and returns them. Used when an
-/// operator stopped a replay that had already been processed.
+/// Sets the parked or rejected dead letters among `ids` back to `underway` (republished for replay), and returns them. Used
+/// when an operator stopped a replay too late, so that its message was processed anyway.
 pub(crate) async fn resume_stopped(tx: &mut Tx, ids: &[&str]) -> Result<Vec<ChangedDeadLetter>, Error> {
     let sql = format!(
         "UPDATE dead SET state = 'underway' WHERE id IN (SELECT value ->> 0 FROM {{rows}}) \
@@ -748,8 +749,8 @@ pub async fn close(tx: &mut Tx, ids: &[&str], reason: CloseReason<'_>) -> Result
 }
 
 /// Deletes up to 1,000 dead letters that were replayed or discarded before `before` (Unix milliseconds), and returns their
-/// number. Keeps discarded source rows and deliveries, and the dead letters of a record that was replayed and failed routing
-/// again.
+/// number. Discarded source rows and discarded deliveries are kept. So are the routing-stage dead letters of a record that was
+/// replayed and then failed routing again.
 pub async fn delete_settled(store: &Store, before: i64) -> Result<u64, Error> {
     let sql = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
                AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) \

@@ -78,8 +78,8 @@ impl BalanceRow {
         ]
     }
 
-    /// Returns how many records of this day's reconciliation gap (received but unaccounted for) were published by the source
-    /// but reached no router and are not written off.
+    /// Returns how many records the source published on this day that reached no router and are not written off as lost. The
+    /// result is capped at the day's reconciliation gap (records received but unaccounted for).
     pub(super) fn missing(&self) -> i64 {
         self.gap.min(self.handed_over - self.arrived - self.lost)
     }
@@ -158,8 +158,9 @@ pub async fn confirmed_books(store: &Store, date: Option<&str>) -> Result<Vec<Ba
     Ok(lines)
 }
 
-/// Reduces the reconciliation gap (records unaccounted for) in `line` to what the `previous` sample also showed, and counts the
-/// rest as in flight. `previous` must be sorted by day and system.
+/// Returns `line` with its reconciliation gap (records unaccounted for) limited to what the `previous` sample also showed. The
+/// rest counts as in flight: a gap of 5 after a gap of 2 becomes 2, with 3 more in flight. `previous` must be sorted by day and
+/// system.
 fn confirmed(mut line: BalanceRow, previous: &[BalanceRow]) -> BalanceRow {
     let earlier = previous.binary_search_by_key(&(&line.date, &line.system), |other| (&other.date, &other.system));
     let previous_gap = earlier.map_or(line.gap, |index| previous[index].gap);

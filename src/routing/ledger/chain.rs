@@ -77,8 +77,8 @@ impl Chain {
         Ok(())
     }
 
-    /// Makes this writer continue from the chain's stored `head`, noting whether another key signed it, and discards
-    /// uncommitted appends. With `None`, the writer keeps its current head.
+    /// Makes this writer append after `head`, the ledger chain's stored last sequence number and hash, and discards uncommitted
+    /// appends. It also notes whether another key signed `head`. With `None`, the writer keeps its current head.
     fn continue_from(&mut self, head: Option<WriterHead>) {
         if let Some(head) = head {
             self.is_foreign = unverified_head::is_foreign(&self.key, &self.name, &head);

@@ -69,9 +69,9 @@ pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String,
     Ok(withdrawn)
 }
 
-/// Returns the `delivered` ledger rows of the withdrawals (delete events) that told partners to drop the record versions in
-/// `lines`. They are found by the source record's object ID, because a withdrawal names no person and the event that caused it
-/// may name another.
+/// Returns the `delivered` ledger rows which show that partners received a withdrawal (a delete event) for the record versions
+/// in `lines`. It searches by the source record's object ID and not by person, because a withdrawal names no person and the
+/// event that caused it may name another.
 ///
 /// # Errors
 /// The database failed, or a relevant part of the archive cannot be read.
@@ -118,7 +118,8 @@ fn in_order(mut lines: Vec<LedgerRow>) -> Vec<LedgerRow> {
     lines
 }
 
-/// Whether the body of a `received` row says that a receiver was sent the record under a pseudonym.
+/// Returns whether the record was sent to `receiver` under a pseudonym, according to the `opaque` list in `body`, the JSON body
+/// of a `received` ledger row.
 pub fn is_opaque(body: &Value, receiver: &str) -> bool {
     body["opaque"].as_array().is_some_and(|receivers| receivers.iter().any(|slug| slug == receiver))
 }

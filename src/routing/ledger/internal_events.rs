@@ -15,8 +15,9 @@ pub struct InternalEvent<'a> {
     pub persons: Vec<&'a str>,
 }
 
-/// Counts events that the hub itself sent to partners in the reconciliation and outstanding delivery totals, once per
-/// occurrence ID, and indexes them under the persons they name. Call it in the transaction that marks them as published.
+/// Adds events that the hub itself sent to partners to the reconciliation totals and to each partner's count of unfinished
+/// deliveries. Events with the same occurrence ID in `events` count once. It also indexes them under the persons they name.
+/// Call it in the transaction that marks them as published.
 pub async fn count(tx: &mut Tx, events: &[InternalEvent<'_>]) -> Result<(), Error> {
     let unique: BTreeMap<&str, &InternalEvent<'_>> =
         events.iter().map(|internal| (internal.event.occurrence.as_str(), internal)).collect();

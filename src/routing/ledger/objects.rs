@@ -31,8 +31,9 @@ pub async fn of(store: &Store, lines: &[LedgerRow]) -> Result<BTreeMap<String, S
     Ok(events.into_iter().zip(named).map(|(event, schema)| (event[0].to_owned(), object(event, &schema))).collect())
 }
 
-/// Returns, for each event, the schema ID from which its source record's object id is derived. That is `<dataset>/v1`, unless
-/// the database knows the event under one of the `later` major versions.
+/// Returns the schema ID of each event, in order. The object ID of the event's source record is derived from it. It is
+/// `<dataset>/v1`, unless the database stores the event under the object ID of one of the `later` major versions, such as
+/// `<dataset>/v2`.
 ///
 /// # Errors
 /// The database failed.

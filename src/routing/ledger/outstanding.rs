@@ -25,10 +25,10 @@ pub async fn add<S: AsRef<str> + Sync>(tx: &mut Tx, changes: &[(S, i64)]) -> Res
     receipts::add_outstanding(tx, &sums).await
 }
 
-/// Compacts the stored changes to each partner's count of unfinished deliveries into one row per partner.
+/// Sums the stored increments of each partner's count of unfinished deliveries into one row per partner.
 ///
-/// Negative totals of the `quiet` partners, which have nothing in flight, are reset. They come from deliveries sent before
-/// counting began, and would hide lost ones.
+/// `quiet` lists partners with nothing in flight. If such a partner's total is negative, it is reset to 0. Negative totals come
+/// from deliveries sent before counting began, and would hide lost ones.
 ///
 /// # Errors
 /// The database failed.

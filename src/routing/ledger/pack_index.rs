@@ -69,8 +69,8 @@ impl PackIndex {
         chains::delete_pack_index(tx, chain, &self.0).await
     }
 
-    /// Returns the sequence numbers of the packs (rows of compressed ledger entries) in `chain` that still exist, but for which
-    /// the database lacks a row of this index.
+    /// Compares this in-memory event ID index with the one stored for `chain`. Returns the sequence numbers of the packs (rows
+    /// of compressed ledger entries) whose stored index rows are missing or different. Packs that no longer exist are ignored.
     pub async fn unindexed_packs(&self, store: &Store, chain: &str) -> Result<Vec<i64>, Error> {
         chains::unindexed_packs(store, chain, &self.0).await
     }

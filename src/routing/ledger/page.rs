@@ -41,7 +41,10 @@ pub async fn entries_after(store: &Store, chain: &str, seq: i64, lines: i64) -> 
 }
 
 /// Returns about `lines` entries of a ledger chain before the sequence number `seq`, newest first, from the database only.
-/// `seq` must be the first entry of an append or of a page already read. Empty at the start of the chain.
+/// Empty at the start of the chain.
+///
+/// `seq` must not be inside a pack (many entries in one row). Pass the first entry of an append, or the oldest entry of a page
+/// already read.
 ///
 /// # Errors
 /// The database failed.

@@ -190,8 +190,8 @@ impl Bus for EmbeddedBus {
 }
 
 impl EmbeddedBus {
-    /// Writes the messages in one commit and returns the confirmation for all of them: `Stored`, or `TimedOut` if the writer
-    /// thread's backlog left no room in time.
+    /// Stores the messages of all `queues` on disk in one commit, and returns one confirmation for them all. It is `Stored`, or
+    /// `TimedOut` if the writer thread's backlog stayed full for too long. After a timeout, nothing was written.
     async fn write(&self, queues: ByQueue) -> Result<Confirm, Error> {
         let mut runs = Vec::new();
         for (queue, messages) in queues.into_values() {

@@ -16,8 +16,9 @@ use crate::Error;
 /// one that lost everything.
 const NEW: &str = "new";
 
-/// Prepares the bus folder `dir` for opening: resets it if its creation was interrupted, marks it as new if it is empty, and
-/// reports and replaces a missing journal. A folder that cannot be inspected is left alone, and opening it reports why.
+/// Prepares the bus folder `dir` for opening. A half-created folder is reset, and an empty one is marked as new. A missing
+/// journal is logged as possible message loss and replaced with an empty one. A folder that cannot be inspected is left alone,
+/// and opening it reports why.
 pub(super) fn folder(dir: &Path) -> Result<(), Error> {
     if is_unfinished(dir).unwrap_or(false) {
         let _lock = locked(&dir.join("lock"))?;

@@ -51,7 +51,8 @@ impl Queue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Registers a consumer behind the existing ones.
+    /// Adds `consumer` to the end of this queue's consumer list. On a queue with a single active consumer, only the first in
+    /// the list receives messages, and the others are on standby.
     pub(super) fn join(&self, consumer: u64) {
         self.state().consumers.push_back(consumer);
     }

@@ -32,8 +32,9 @@ struct View {
 }
 
 impl RecoveryReader {
-    /// Opens the damaged bus folder `dir` for reading in up to two views: with its table files, and from its journals alone.
-    /// Views that need modified files are assembled in `scratch`, which the caller removes.
+    /// Opens the damaged bus folder `dir` to recover its messages. It tries two ways of reading it, called views: with the
+    /// storage engine's table files, and from the journals alone. Views that need modified files are assembled in `scratch`,
+    /// which the caller removes.
     pub(super) fn open(dir: &Path, scratch: &Path) -> Result<Self, Error> {
         let mut tables = open_unless_damaged(dir)?.map(|storage| View { storage, is_complete: true });
         if tables.is_none() {
@@ -96,8 +97,8 @@ impl RecoveryReader {
     }
 }
 
-/// Converts a read error to `None`, because that data is lost. Running out of file descriptors stays an error: the data may be
-/// intact, so the repair must wait.
+/// Returns the value of a successful storage read, or `None` if the read failed, because that data is lost. Running out of file
+/// descriptors stays an error: the data may be intact, so the repair must wait.
 fn readable<T>(read: fjall::Result<T>) -> Result<Option<T>, Error> {
     match read {
         Err(error) if crate::is_out_of_files(&explain(&error)) => Err(to_bus_error(&error)),
@@ -105,8 +106,8 @@ fn readable<T>(read: fjall::Result<T>) -> Result<Option<T>, Error> {
     }
 }
 
-/// Returns whether fjall (the storage engine) has ever recreated the message keyspace in `dir` under another number. The
-/// journals alone would then be read as the first keyspace, which has different messages under the same keys.
+/// Returns whether fjall (the storage engine) has ever recreated the message keyspace in `dir` under a number above 1. Recovery
+/// must then not use the journals alone. They would be read as keyspace 1, which has different messages under the same keys.
 fn has_another_keyspace(dir: &Path) -> bool {
     let keyspaces = fs::read_dir(dir.join("keyspaces")).into_iter().flatten().flatten();
     keyspaces.filter_map(|keyspace| keyspace.file_name().to_str()?.parse::<u64>().ok()).any(|number| number > 1)

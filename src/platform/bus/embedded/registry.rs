@@ -54,8 +54,8 @@ impl Registry {
         self.fail_with(Error::Storage(reason.to_owned()));
     }
 
-    /// Marks the bus as failed because its folder was moved or removed. This replaces any other failure, which would cause
-    /// the folder to be reopened.
+    /// Marks the bus as permanently failed because its folder `dir` was moved or removed. This overwrites any earlier failure,
+    /// so that the recovery task does not reopen the folder.
     pub(super) fn mark_gone(&self, dir: &Path) {
         self.fail_with(Error::Gone(dir.display().to_string()));
     }

@@ -44,8 +44,9 @@ fn lock(current: &CurrentBus) -> MutexGuard<'_, Arc<EmbeddedBus>> {
     current.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Reopens the bus whenever it has failed. Queues and partitions persist in the folder. Consumers of the failed bus get an
-/// error and subscribe again.
+/// Checks the embedded bus periodically and reopens it after a failure, repairing a damaged folder first. Queues and partitions
+/// persist in the folder. Consumers of the failed bus get an error and subscribe again. Ends when `stop` fires, the bus is
+/// dropped, or the folder is gone.
 async fn reopen_on_failure(dir: PathBuf, current: Weak<CurrentBus>, stop: CancellationToken) {
     while timeout(CHECK_INTERVAL, stop.cancelled()).await.is_err() {
         let Some(current) = current.upgrade() else { return };

@@ -25,7 +25,8 @@ pub(super) struct StoredMessage {
 }
 
 impl StoredMessage {
-    /// Returns whether the ID and origin fit their 16-bit length prefixes.
+    /// Returns whether this message can be encoded for storage: its `id` and `origin` must each be shorter than 65,535 bytes,
+    /// to fit a 16-bit length prefix.
     pub(super) fn fits(&self) -> bool {
         self.id.len().max(self.origin.len()) < usize::from(u16::MAX)
     }

@@ -19,8 +19,8 @@ const INCOMING: &str = "coming";
 /// The name prefix of damaged bus folders and damage marker files.
 pub(super) const DAMAGED_PREFIX: &str = "damaged-";
 
-/// Moves the bus in `dir` to `damaged_path`, and the bus in `repaired` into `dir`. Both paths are inside `dir`, and the caller
-/// holds its lock.
+/// Replaces the damaged bus in the folder `dir` with its repaired copy from `repaired`, and keeps the damaged files at
+/// `damaged_path`. Both paths are inside `dir`. The caller must hold the lock of `dir`.
 pub(super) fn replace(dir: &Path, repaired: &Path, damaged_path: &Path) -> Result<(), Error> {
     fs::rename(repaired, dir.join(REPAIRED)).and_then(|()| resume(dir, damaged_path)).map_err(|error| io_error_at(dir, &error))
 }

@@ -49,7 +49,8 @@ impl Writer {
         Self { storage, guard, registry, records, touched: HashMap::new() }
     }
 
-    /// Processes requests until a close request arrives or all senders are dropped.
+    /// Runs the embedded bus's writer thread, which groups waiting requests into shared commits. Returns when a close request
+    /// arrives or all senders are dropped.
     pub(super) fn run(mut self, requests: &mpsc::Receiver<Request>) {
         while let Ok(first) = requests.recv() {
             let mut group = vec![first];
@@ -238,8 +239,9 @@ impl Writer {
         }
     }
 
-    /// On a clean shutdown, lowers each queue's delivery mark (the position below which messages may have been delivered) to
-    /// what was really delivered. No other message is then flagged as redelivered after a restart.
+    /// Prevents undelivered messages from being flagged as redelivered after a clean restart. It lowers each queue's stored
+    /// delivery mark (the position below which messages may have been delivered) to what was really delivered. A failed write
+    /// is only logged.
     fn reset_delivery_marks(&mut self) {
         for queue in self.registry.all() {
             let state = queue.state();
@@ -265,7 +267,7 @@ impl Writer {
 }
 
 impl Drop for Writer {
-    /// Marks the bus as failed, also after a panic, because only a failed bus is reopened.
+    /// Marks the bus as failed when its writer thread exits, even by a panic, because only a failed bus is reopened.
     fn drop(&mut self) {
         self.registry.fail("the writer thread has exited");
     }

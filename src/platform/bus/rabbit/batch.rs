@@ -15,8 +15,8 @@ use crate::{Confirm, Error, Message};
 const BULK_THRESHOLD: usize = 64;
 
 impl RabbitBus {
-    /// Waits until the broker unblocks the connection, and returns false on timeout. Messages sent while it is blocked would
-    /// pile up here, again with every retry.
+    /// Waits until the broker stops blocking publishers on this connection. Returns true once it is unblocked, and false if
+    /// `deadline` passes first. Messages sent while it is blocked would pile up in this process, again with every retry.
     async fn wait_unblocked(live: &LiveConnection, deadline: Instant) -> bool {
         let mut blocked = live.blocked.clone();
         matches!(timeout_at(deadline, blocked.wait_for(|blocked| !blocked)).await, Ok(Ok(_)))
@@ -61,8 +61,9 @@ impl RabbitBus {
         confirms
     }
 
-    /// Redeclares the topology in the background for the next retry. A returned message means that someone deleted a queue or
-    /// a binding.
+    /// Declares the exchanges, queues and bindings again in the background, so that the next publish retry finds them. Called
+    /// when the broker returns a message as unroutable, which means that someone deleted a queue or a binding. Does nothing if
+    /// a repair is already running.
     pub(super) fn repair(&self) {
         if self.repairing.swap(true, Ordering::Relaxed) {
             return;

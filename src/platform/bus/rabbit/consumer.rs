@@ -87,7 +87,8 @@ impl RabbitConsumer {
         self.unacked.insert(received.tag.0, received.clone());
     }
 
-    /// Takes up to `max` requeued messages, oldest first.
+    /// Removes up to `max` messages from this consumer's local requeue list and returns them, oldest first and flagged as
+    /// redelivered.
     fn take_requeued(&mut self, max: usize) -> Vec<Received> {
         let mut taken = Vec::new();
         while taken.len() < max

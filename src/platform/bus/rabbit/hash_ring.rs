@@ -29,9 +29,10 @@ const HOLDING: &str = "upgrade.records";
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 impl RabbitBus {
-    /// Moves the records that an older version left waiting to the partitions of `topology`, and removes its hash exchange.
-    /// Returns at once if there is nothing to convert. Call it before publishing or consuming: if another process is converting
-    /// the queues, this waits for it.
+    /// Migrates the queues of an older version, which partitioned records with a consistent-hash exchange. Moves the waiting
+    /// records to the partitions of `topology` and deletes that exchange. Returns at once if there is nothing to migrate.
+    ///
+    /// Call it before publishing or consuming: if another process is migrating the queues, this waits for it.
     ///
     /// # Errors
     /// The broker is unavailable. The next call continues the conversion.
@@ -106,7 +107,9 @@ impl RabbitBus {
     }
 }
 
-/// Interprets a passive declare. A name that the user has no permission for was never used by the hub.
+/// Converts the result of a passive declare to whether the queue or exchange exists. `NOT_FOUND` gives false. So does
+/// `ACCESS_REFUSED`, because the hub cannot have used a name that it has no permission for. Other results are returned
+/// unchanged.
 fn is_found(declared: Result<bool, Error>) -> Result<bool, Error> {
     match declared {
         Err(Error::Refused(reason)) if reason.starts_with("NOT_FOUND") || reason.starts_with("ACCESS_REFUSED") => Ok(false),

@@ -150,7 +150,9 @@ async fn may_write_and_read(live: &LiveConnection, dead: &str, limit: Duration) 
     is_allowed(&with_timeout(limit, channel.queue_unbind(dead.into(), dead.into(), "doctor".into(), FieldTable::default())).await)
 }
 
-/// Checks the permissions on an exchange that the hub publishes to, by removing a binding that does not exist.
+/// Checks the broker user's permissions on `exchange`, which the hub publishes to, and fails if they are missing. It asks to
+/// remove a binding that does not exist, which changes nothing but makes the broker check them. `limit` is the request's
+/// timeout.
 async fn may_publish(live: &LiveConnection, exchange: &str, limit: Duration) -> Result<(), BrokerProblem> {
     let channel = live.channel().await.map_err(|_| BrokerProblem::Unreachable)?;
     let (options, arguments) = (ExchangeUnbindOptions::default(), FieldTable::default());

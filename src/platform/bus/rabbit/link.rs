@@ -53,7 +53,8 @@ impl Link {
         (Self { state }, supervise(settings, restore, stop, publish))
     }
 
-    /// Starts an optional broker connection, which connects only once `needed` is cancelled.
+    /// Starts an optional broker connection for large batches. It connects only when the caller signals demand by cancelling
+    /// the token `needed`.
     ///
     /// It stops permanently when it or one of the `others` hits the broker's connection limit, because it may have taken the
     /// slot that one of them needs to reconnect.
@@ -223,8 +224,9 @@ async fn monitor_connection(live: &LiveConnection, blocked: &watch::Sender<bool>
     }
 }
 
-/// Closes a connection gracefully on shutdown. A hung connection is instead kept until its missing heartbeats end it. Closing
-/// it first would stop the heartbeat check, and its consumers would never notice.
+/// Disposes of a broker connection. If `stop` has fired, closes it gracefully, waiting up to `limit`. Otherwise a hung
+/// connection is kept in the background until its missing heartbeats end it. Closing it first would stop the heartbeat check,
+/// and its consumers would never notice.
 async fn retire(live: Arc<LiveConnection>, stop: &CancellationToken, limit: Duration) {
     if stop.is_cancelled() {
         let _ = timeout(limit, live.connection.close(200, "bye".into())).await;

@@ -44,7 +44,8 @@ pub(super) struct LiveConnection {
 }
 
 impl LiveConnection {
-    /// Opens a new channel. A timeout or connection error marks the connection as suspect.
+    /// Opens a new AMQP channel. On a timeout or connection error, also reports the connection as hung to its supervisor, which
+    /// then reconnects.
     pub(super) async fn channel(&self) -> Result<Channel, Error> {
         let opened = with_timeout(self.call_limit, self.connection.create_channel()).await;
         if let Err(Error::Unreachable(_)) = &opened {

@@ -59,7 +59,8 @@ impl Names {
         format!("{}owner", self.prefix)
     }
 
-    /// The consistent-hash exchange of version 0.2 and earlier.
+    /// Returns `<prefix>partitions`, the name of the consistent-hash exchange that version 0.2 and earlier used to partition
+    /// records.
     pub(super) fn hash_exchange(&self) -> String {
         format!("{}partitions", self.prefix)
     }
@@ -68,7 +69,8 @@ impl Names {
         format!("{}dead", self.prefix)
     }
 
-    /// Returns the exchange that feeds a queue, and the routing key of its binding. No partner can be named like a partition.
+    /// Returns the exchange that feeds `queue`, and the routing key of its binding. Record partitions and partner queues share
+    /// one exchange. Their routing keys cannot collide, because no partner can be named like a partition.
     pub(super) fn binding(&self, queue: &Queue) -> (String, String) {
         match queue {
             Queue::Records(_) => (self.deliver(), queue.name()),
@@ -97,7 +99,8 @@ impl Names {
         Ok(())
     }
 
-    /// Returns the arguments of a work queue. Dead-lettering is at-least-once, which the broker supports only with the
+    /// Returns the declare arguments of a queue that the hub processes: a quorum queue with a single active consumer, a
+    /// delivery limit and a dead-letter exchange. Dead-lettering is at-least-once, which the broker supports only with the
     /// `reject-publish` overflow mode.
     fn work_queue_arguments(&self) -> FieldTable {
         let mut arguments = quorum();

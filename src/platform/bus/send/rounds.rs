@@ -25,8 +25,9 @@ pub struct Rounds {
 }
 
 impl Rounds {
-    /// Creates the round tracker for one batch that will be published on `bus`. `objects` is a capacity hint: the expected
-    /// number of distinct records.
+    /// Creates a tracker that splits one batch for `bus` into rounds. Each round is published after the previous one is
+    /// confirmed, so that versions of a record stay in order. `objects` is a capacity hint: the expected number of distinct
+    /// records.
     pub fn on(bus: &dyn Bus, objects: usize) -> Self {
         let mut rounds = Self { is_atomic: bus.is_atomic(), ..Self::default() };
         if !rounds.is_atomic {
@@ -35,8 +36,11 @@ impl Rounds {
         rounds
     }
 
-    /// Returns the publishing round for the batch's next event and all its delivery copies. It is later than the round of any
-    /// different version of the same record, and never earlier than that of a previous event with the same partition key.
+    /// Assigns `event` and all its delivery copies to a publishing round, and returns the round's number. Rounds are sent one
+    /// after another.
+    ///
+    /// The event goes in a later round than any previous, different version of its record. It never precedes a previous event
+    /// with the same partition key. On an atomic bus, the round is always 0.
     pub fn of(&mut self, event: &Event) -> usize {
         if self.is_atomic {
             return 0;
@@ -46,8 +50,10 @@ impl Rounds {
         self.assign_round(&event.partitionkey, &[object], FxBuildHasher.hash_one((&event.id, &event.division)))
     }
 
-    /// Assigns the batch's next message to a publishing round. It never overtakes earlier messages with the same `key`.
-    /// `objects` identifies the records that it changes, and it is sent only after earlier messages about them are confirmed.
+    /// Returns `message` with its ordering key and its publishing round. Rounds are sent one after another.
+    ///
+    /// The message never overtakes earlier messages with the same `key`. It also waits for the confirms of earlier messages
+    /// about `objects`, the records that it changes. On an atomic bus, the round is always 0.
     pub fn ordered<const N: usize>(&mut self, message: Message, key: impl Hash, objects: [impl Hash; N]) -> Ordered {
         let order = FxBuildHasher.hash_one(key);
         if self.is_atomic {

@@ -19,7 +19,7 @@ pub struct Signer<'a> {
     pub keyid: &'a str,
 }
 
-/// Returns a random nonce.
+/// Returns a nonce for an HTTP message signature: 18 random bytes in unpadded URL-safe base64.
 pub fn nonce() -> String {
     let mut bytes = [0_u8; 18];
     rand::rng().fill_bytes(&mut bytes);

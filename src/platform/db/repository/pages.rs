@@ -16,8 +16,9 @@ pub struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    /// Creates a keyset pager over `sql`. `after` has the index of each sort column in the result, with the value to start
-    /// after. The parameters of `sql` are `args`, those values, and `limit`, the page size. A negative limit means unlimited.
+    /// Creates a keyset pager over `sql`, with `limit` rows per page, or unlimited rows if `limit` is negative. `after` has one
+    /// pair per sort column: its index in the result, and the value to start after. `sql` receives `args`, then those values,
+    /// then the page size.
     pub fn new(store: &'a Store, sql: &'a str, args: &'a [Arg], after: Vec<(usize, Arg)>, limit: i64) -> Self {
         let size = usize::try_from(limit).unwrap_or(usize::MAX).max(1);
         Self { store, sql, args, after, size, first: None, is_last: false, done: 0, error: None }
@@ -29,7 +30,8 @@ impl<'a> Pages<'a> {
         Self { first: Some(rows), ..self }
     }
 
-    /// Returns the next page of rows, or `None` once a full page's worth has been processed successfully or no rows remain.
+    /// Returns the next page of rows, or `None` if no rows remain. Also returns `None` once the caller has reported a page size
+    /// of rows as successfully processed. Further pages are thus read only to make up for failed or skipped rows.
     ///
     /// # Errors
     /// The database failed.
@@ -54,8 +56,8 @@ impl<'a> Pages<'a> {
         Ok(Some(rows))
     }
 
-    /// Adds the number of rows that the caller processed from a page to the pager's count. An error that bad rows may have
-    /// caused is remembered instead, so that paging continues.
+    /// Records the outcome of processing one page. `Ok(n)` adds `n` to the count of processed rows. An error that a bad row may
+    /// have caused (`Conflict`, `Failed` or `Incompatible`) is remembered, so that paging continues. Other errors are returned.
     ///
     /// # Errors
     /// The given error, unless rows may have caused it.
@@ -78,8 +80,9 @@ impl<'a> Pages<'a> {
         }
     }
 
-    /// Reads pages and converts each row with `open`, skipping rows that fail, until one page's worth is converted (always less
-    /// than two) or no rows remain. Returns the converted values and the error of the last skipped row.
+    /// Reads pages and converts each row with `open`, skipping rows that fail. Returns the converted values and the error of
+    /// the last skipped row. It stops when no rows remain, or after the page on which the number of values reaches the page
+    /// size. The result is always less than two pages.
     ///
     /// # Errors
     /// The database failed.

@@ -58,19 +58,21 @@ impl Process {
         self.role == role || self.role == "all"
     }
 
-    /// Returns whether the broker may still have messages assigned to this process.
+    /// Returns whether the broker may still have unacknowledged messages assigned to this process. That is assumed if the
+    /// process has not stopped and sent a heartbeat in the last 60 seconds.
     pub fn may_hold_messages(&self) -> bool {
         !self.ended && self.silent_ms < REDELIVERY_AFTER_MS
     }
 
-    /// Returns whether the process may still route records with its reported configuration. A busy router sends heartbeats
-    /// late but keeps working.
+    /// Returns whether this process may still be routing records with the configuration that it last reported. It must have the
+    /// router role, must not have stopped, and must have sent a heartbeat in the last 60 seconds. A busy router sends
+    /// heartbeats late but keeps working.
     pub(crate) fn may_route(&self) -> bool {
         self.covers("router") && self.may_hold_messages()
     }
 
-    /// Returns how many more records this process may hold than its last heartbeat reported, up to its prefetch limit. A hung
-    /// process does not report them. It is 0 unless the heartbeat is between 3 and 60 seconds old.
+    /// Estimates how many records a hung process may have received without reporting them: its prefetch limit minus the records
+    /// in its last heartbeat. Returns 0 if the process has stopped, or unless the heartbeat is between 3 and 60 seconds old.
     pub fn unreported_records(&self) -> u64 {
         let records: u64 = self.held.iter().filter(|(queue, _)| queue.starts_with("records.")).map(|(_, held)| held).sum();
         if self.may_hold_messages() && self.silent_ms > LATE_MS { self.prefetch.saturating_sub(records) } else { 0 }

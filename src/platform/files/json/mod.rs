@@ -55,7 +55,8 @@ impl Default for Limits {
     }
 }
 
-/// Parses a JSON document strictly. Each error has a line, a byte column and a JSON pointer.
+/// Parses a JSON document within `limits`. Besides syntax errors, it rejects duplicate member names, lone surrogates, U+0000
+/// and numbers that cannot be stored exactly. Each error has a line, a byte column and a JSON pointer.
 ///
 /// # Errors
 /// Codes [`SYNTAX`] to [`TRAILING`]. A syntax error stops parsing. Other errors are collected up to `limits.faults`.
@@ -82,8 +83,9 @@ pub fn salvage(bytes: &[u8], limits: &Limits) -> Result<(Value, Vec<Fault>), Vec
     salvage_rows(bytes, limits, "")
 }
 
-/// Like [`salvage`], for records under the configured JSON pointer `items`. Error pointers keep the names in `items`
-/// unredacted in any script, so the caller can tell errors inside records from errors outside them.
+/// Parses JSON like [`salvage`], for a document whose records are under the configured JSON pointer `items`. Member names in
+/// `items` are never redacted in error pointers, even Chinese ones. The caller can then tell errors inside records from errors
+/// outside them.
 ///
 /// # Errors
 /// As for [`salvage`].
@@ -162,7 +164,8 @@ impl Parser<'_> {
         locate(fault, self.bytes, offset).at_pointer(self.pointer())
     }
 
-    /// Returns the JSON pointer (RFC 6901) of the current value. Names that may be data are replaced by `*`.
+    /// Returns the JSON pointer (RFC 6901) of the value being parsed, at most 16 levels deep. A member name may be personal
+    /// data, so it becomes `*` unless it looks like an identifier or is part of the configured `items` pointer.
     fn pointer(&self) -> String {
         let mut pointer = String::new();
         for frame in self.stack.iter().take(16) {

@@ -2,7 +2,8 @@
 
 use serde_json::{Number, Value};
 
-/// Length of the number at the start of `bytes` by the grammar of RFC 8259; 0 when there is none.
+/// Returns the length in bytes of the JSON number (RFC 8259) at the start of `bytes`, or 0 if they do not start with a valid
+/// number.
 pub(super) fn length(bytes: &[u8]) -> usize {
     let digits = |from: usize| bytes[from..].iter().take_while(|byte| byte.is_ascii_digit()).count();
     let mut offset = usize::from(bytes.first() == Some(&b'-'));

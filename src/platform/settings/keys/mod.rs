@@ -41,7 +41,7 @@ pub struct PreviousKeys {
 }
 
 impl Keys {
-    /// Fixed keys for dry runs that leave nothing behind, such as `civilhub adapter run`.
+    /// Returns hard-coded keys that are not secret. They are for dry runs that store nothing, such as `civilhub adapter run`.
     pub fn dry_run() -> Self {
         Self {
             hmac: [7; 32],

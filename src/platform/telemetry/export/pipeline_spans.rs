@@ -139,8 +139,8 @@ fn for_receiver<R>(subscription: &SubscriptionId, event: &Event<R>, delivery: &D
     attributes
 }
 
-/// Returns the span attributes of an event: only its id. The format is checked, because an event from the bus may contain
-/// anything.
+/// Returns the trace span attribute `civilhub.event_id` for an event, or no attributes if its ID is malformed. The format is
+/// checked, because an event from the bus may contain anything.
 fn of<R>(event: &Event<R>) -> Vec<(&'static str, Value)> {
     id("civilhub.event_id", event.id.as_str()).into_iter().collect()
 }

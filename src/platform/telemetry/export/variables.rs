@@ -42,7 +42,8 @@ impl Signal {
             .or_else(|| variable(&format!("OTEL_EXPORTER_OTLP_{name}")))
     }
 
-    /// Returns the URL to which this signal is posted, or `None` if the signal is not exported.
+    /// Returns the collector URL for this signal (traces or metrics), or `None` if its export is disabled or no URL is set.
+    /// Traces prefer `traces_url` to the `OTEL_*_ENDPOINT` variables, and metrics prefer the variables.
     ///
     /// Many trace collectors reject metrics, so `traces_url` receives metrics only if `OTEL_METRICS_EXPORTER` asks for them.
     pub(super) fn endpoint(self, traces_url: &str) -> Option<String> {

@@ -25,7 +25,8 @@ const DEFAULT_TARGETS: &[&str] = &[
 /// sqlx repeat messages from drivers, views and triggers, which may quote values.
 const SILENT: &str = "lapin::returned_messages=off,odbc_api::handles::logging=off,sqlx::postgres::notice=off";
 
-/// Builds the filter string from the configured `module=level` entries and the defaults.
+/// Builds the `tracing` filter string from the configured `module=level` entries. Default targets that no entry covers get
+/// `warn`. A fixed set of library targets, such as `lapin::returned_messages`, is always turned off.
 pub(super) fn filter(levels: &[String]) -> String {
     // The longer target wins in a filter, so the default `sqlx::query=warn` would override the operator's `sqlx=debug` or
     // `sqlx=off`.

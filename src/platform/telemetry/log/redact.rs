@@ -53,7 +53,8 @@ fn is_lettered(word: &str) -> bool {
     word.bytes().all(is_hex) && word.bytes().any(|byte| byte.is_ascii_lowercase())
 }
 
-/// Returns whether a word is hex as the hub generates it: with a letter, and never 15 digits in a row.
+/// Returns whether `word` looks like a hash that the hub generated: lower-case hex with at least one letter, and without 15
+/// digits in a row, which could be an ID or card number.
 fn is_short_hash(word: &str) -> bool {
     is_lettered(word) && word.split(|c: char| !c.is_ascii_digit()).all(|run| run.len() < 15)
 }

@@ -3,13 +3,15 @@
 const CRATE_PREFIX: &str = "civilhub_";
 const TARGET_PREFIX: &str = "civilhub::";
 
-/// Returns the log target shown for a Rust module path.
+/// Converts a Rust module path to the target shown in logs, for example `civilhub_bus::send` to `civilhub::bus::send`. Paths
+/// that do not start with `civilhub_` are unchanged.
 pub(super) fn display_name(module: &str) -> String {
     module.strip_prefix(CRATE_PREFIX).map_or_else(|| module.to_owned(), |rest| format!("{TARGET_PREFIX}{rest}"))
 }
 
-/// Translates a level setting such as `info,civilhub::bus=debug` to the real module paths. Each directive is also kept as it
-/// is, because `civilhub::cli` and the like are modules of the binary.
+/// Adds the real crate names to a log level setting. For example, `info,civilhub::bus=debug` becomes
+/// `info,civilhub::bus=debug,civilhub_bus=debug`. The original directives are kept, because `civilhub::cli` and the like are
+/// modules of the binary.
 pub(super) fn levels(setting: &str) -> String {
     let mut levels = Vec::new();
     for directive in setting.split(',').map(str::trim) {

@@ -113,8 +113,8 @@ async fn release_all_followers(tx: &mut Tx, dead_letters: impl Iterator<Item = &
 /// Cancels the replay of the dead letters that `which` selects, restores their previous state, and returns their number. Call
 /// it at the start of a transaction.
 ///
-/// A rejected dead letter blocked its partition key only while marked for replay, so those parked behind it meanwhile are
-/// replayed. With `keys`, that is written to the audit ledger.
+/// A dead letter that returns to `rejected` stops holding back its partition key, so newer ones that were waiting behind it are
+/// marked for replay. If `keys` is given, that is written to the audit ledger.
 async fn revert_replay(tx: &mut Tx, keys: Option<&Keys>, which: Unmark<'_>) -> Result<usize, Error> {
     orphans::lock_dead_letters(tx).await?;
     let rows = repository::unmark(tx, which).await?;
@@ -146,9 +146,9 @@ pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToke
     })
 }
 
-/// Republishes up to 500 dead letters that are marked for replay, oldest first. Those that the bus does not confirm stay marked
-/// and are retried, and those that cannot be sent return to their previous state. A newer dead letter with the same partition
-/// key that gets ahead waits at the consumer.
+/// Republishes up to 500 dead letters that are marked for replay, oldest first. Unconfirmed ones stay marked and are retried.
+/// Undecryptable, invalid, unroutable or oversized ones return to their previous state. If a newer dead letter overtakes an
+/// older one with the same partition key, the consumer holds it back.
 async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Error> {
     let rows = repository::oldest_marked(store, PER_SECOND).await?;
     if rows.is_empty() {

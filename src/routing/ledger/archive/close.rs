@@ -81,16 +81,18 @@ pub async fn held_back(store: &Store, before: i64) -> Result<Option<String>, Err
     Ok(books::first_open_day(store).await?.filter(|day| held_since(day) < before))
 }
 
-/// Returns the start of `day` (`yyyy-mm-dd`) in Unix milliseconds. A system that publishes directly to the bus may send an
-/// invalid date, such as with day and month swapped. That gives the start of its year, or else 0.
+/// Returns the start of `day` (`yyyy-mm-dd`) in Unix milliseconds. For an invalid date it returns the start of that year, or 0
+/// if the year is invalid too. A system that publishes directly to the bus may send such a date, for example with day and month
+/// swapped.
 fn held_since(day: &str) -> i64 {
     let new_year = || clock::beginning_of(&format!("{}-01-01", day.get(..4)?));
     clock::beginning_of(day).or_else(new_year).unwrap_or(0)
 }
 
-/// Returns the sequence number at which a ledger chain's next archive file ends, given the last archived entry `end` and the
-/// cutoff time `before`. It never splits a pack (entries stored in one row). Returns `None` until 100,000 entries are older
-/// than `before`, or one is 30 days older.
+/// Returns the last sequence number for a ledger chain's next archive file. The file takes up to 100,000 entries after the last
+/// archived entry `end` that were written before the time `before`. It never splits a pack (entries stored in one row).
+///
+/// Returns `None` if the file would not be full, unless an entry predates `before` by 30 days.
 async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Result<Option<i64>, Error> {
     let is_full = chains::write_time(store, chain, end + MAX_PART_ROWS).await?.is_some_and(|at| at < before);
     if !is_full && !has_older(store, chain, end, before - MONTH).await? {
@@ -101,8 +103,8 @@ async fn last_of_next(store: &Store, chain: &str, end: i64, before: i64) -> Resu
     Ok(last.map(|last| last.max(end + 1)))
 }
 
-/// Returns whether a ledger chain has an entry written before `moment` (Unix milliseconds) among the 100,000 after `end`, its
-/// last archived entry. Only the first is checked, unless its timestamp is in the future.
+/// Returns whether a ledger chain has an unarchived entry written before `moment` (Unix milliseconds). Normally it checks only
+/// the first entry after `end`, the last archived one. If that entry's timestamp is in the future, it checks the next 100,000.
 async fn has_older(store: &Store, chain: &str, end: i64, moment: i64) -> Result<bool, Error> {
     match chains::write_time(store, chain, end + 1).await? {
         Some(first) if first > clock::millis() => chains::has_row_before(store, chain, end, end + MAX_PART_ROWS, moment).await,
@@ -110,9 +112,9 @@ async fn has_older(store: &Store, chain: &str, end: i64, moment: i64) -> Result<
     }
 }
 
-/// Verifies a ledger chain's entries after the archived `end` through `last`, writes them to a signed archive file, registers
-/// it, and returns their count. Returns `None` if the chain is broken or does not match a signed head. Its rows then stay as
-/// evidence.
+/// Archives a ledger chain's entries after `end`, up to and including `last`, and returns their count. It verifies them, writes
+/// them to a signed file and registers the file in the database. Returns `None` if the chain is broken or does not match a
+/// signed head. Its rows then stay as evidence.
 async fn next(
     store: &Store,
     key: &SigningKey,

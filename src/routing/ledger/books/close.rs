@@ -43,9 +43,11 @@ pub(super) fn close_all(lines: &mut BalanceRows, mut waiting: i64) {
     }
 }
 
-/// Computes the received, in-flight and gap columns of one reconciliation row, and updates two running totals. `early` is the
-/// system's records that routers counted on earlier days but the source has not. `waiting` is the records on the bus not yet
-/// attributed to a day.
+/// Computes the received, in-flight and gap (unaccounted records) columns of one system's reconciliation row for one day.
+///
+/// Records that the source counted but no router did are explained from two running totals, which are updated. `early` counts
+/// records that routers counted on earlier days, ahead of the source. `waiting` counts records on the bus not yet attributed to
+/// a day.
 fn close(line: &mut BalanceRow, early: &mut i64, waiting: &mut i64) {
     // A source that crashed between confirm and commit counts those records when it reads them again, perhaps on another day,
     // or never if it reads newer versions. Whatever arrived counts as received.

@@ -38,8 +38,9 @@ impl RecentBooks {
         Ok(all)
     }
 
-    /// Returns the reconciliation of the most recent days from current data, plus the cached older days, which include all with
-    /// unfinished records. `waiting` is the number of records on the bus that no router has counted.
+    /// Returns the reconciliation rows of the most recent days, read from the database, together with the older days in the
+    /// cache. The cache has only some older days, including every day with unfinished records. `waiting` is the number of
+    /// records on the bus that no router has counted.
     pub async fn last(&self, store: &Store, waiting: u64) -> Result<Vec<BalanceRow>, Error> {
         self.earlier().and_since(store, waiting).await
     }
@@ -60,9 +61,9 @@ impl RecentBooks {
 }
 
 impl CachedDays {
-    /// Builds the cache from the raw counts in `lines`, keeping only days before the last seven and before the first with a gap
-    /// in `all`, the full reconciliation. A day with a gap is never cached, because its records may still be on the bus and
-    /// would later appear missing.
+    /// Builds the cache of older reconciliation days from the raw counts in `lines`. It ends before the last seven days, or
+    /// earlier at the first day with a gap (unaccounted records) in `all`, the full reconciliation. Such a day is never cached,
+    /// because its records may still be on the bus and would later appear missing.
     fn of(mut lines: BalanceRows, all: &[BalanceRow]) -> Self {
         let days: BTreeSet<&str> = all.iter().map(|line| line.date.as_str()).collect();
         // A publisher without an adapter may name any day, including a future one.
@@ -79,8 +80,9 @@ impl CachedDays {
     }
 }
 
-/// Selects the reconciliation rows worth caching: days on which the source's and routers' counts differ, days with parked or
-/// in-flight records, and the seven active days after a difference, during which it can still be offset.
+/// Selects the reconciliation rows worth caching. It keeps days with parked or in-flight records, and days on which the source
+/// and the routers counted different totals. After such a difference it also keeps the next seven days on which the source
+/// published records, because they can still cancel it out.
 fn relevant_rows(lines: &BalanceRows) -> BalanceRows {
     let mut balanced_days: BTreeMap<&str, u8> = BTreeMap::new();
     let mut relevant = BalanceRows::new();

@@ -53,12 +53,14 @@ impl Part {
     }
 }
 
-/// Runs a query that selects [`COLUMNS`], tolerating damaged rows.
+/// Runs a query for ledger archive file records, which must select [`COLUMNS`]. Damaged rows are flagged instead of causing an
+/// error. Returns no rows if the table `ledger_part` does not exist.
 async fn read_part_rows(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<CheckedRow>, Error> {
     checked::read_if_exists(store, "ledger_part", "tnnttnntntn", sql, args).await
 }
 
-/// Runs a query that selects [`COLUMNS`], and fails if a row is damaged.
+/// Returns the ledger archive files that a query on `ledger_part` finds. `sql` must select [`COLUMNS`]. Fails if a row is
+/// damaged.
 async fn query_parts(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Part>, Error> {
     Ok(checked::require_intact("ledger_part", read_part_rows(store, sql, args).await?)?.iter().map(Part::of).collect())
 }
@@ -94,8 +96,9 @@ pub(crate) async fn parts_during(store: &Store, chain: &str, from: i64, to: i64)
     query_parts(store, &sql, &[chain.into(), from.into(), to.into()]).await
 }
 
-/// Returns the archive files of the routers' ledger chains that ended before `before` (Unix milliseconds) and may name records
-/// whose receipts can be purged by then, oldest first.
+/// Returns the `router.*` ledger archive files that retention should read to purge delivery receipts, oldest first. A file
+/// qualifies if its last entry and its `awaited` time (before which it has nothing to purge) are both earlier than `before`
+/// (Unix milliseconds).
 pub(crate) async fn parts_to_purge(store: &Store, before: i64) -> Result<Vec<Part>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM ledger_part p WHERE p.chain LIKE 'router.%' AND p.until < $1 AND p.awaited < $1 ORDER BY p.until"
@@ -103,8 +106,8 @@ pub(crate) async fn parts_to_purge(store: &Store, before: i64) -> Result<Vec<Par
     query_parts(store, &sql, &[before.into()]).await
 }
 
-/// Stores, for a ledger archive file, the time `awaited` (Unix milliseconds) that the retention cutoff must pass before its
-/// remaining records' receipts can be purged. `i64::MAX` means that nothing is left to purge.
+/// Makes the purge of delivery receipts skip the ledger archive file `part` until the retention cutoff has passed `awaited`
+/// (Unix milliseconds). `i64::MAX` means that the file's records have nothing left to purge.
 pub(crate) async fn set_awaited(store: &Store, part: &Part, awaited: i64) -> Result<(), Error> {
     let sql = "UPDATE ledger_part SET awaited = $3 WHERE chain = $1 AND first = $2";
     store.write(sql, &[part.chain.as_str().into(), part.first.into(), awaited.into()]).await.map(|_| ())

@@ -92,8 +92,9 @@ pub async fn is_counted(tx: &mut Tx, occurrence: &str) -> Result<bool, Error> {
     Ok(!tx.read(sql, &[occurrence.into()]).await?.is_empty())
 }
 
-/// For each of `persons` (person keys) that the event `event_id` is indexed under, copies the list of source records behind
-/// that mention from the event `like`. Persons that `like` does not mention are unchanged.
+/// Copies data in the person-to-event index from the event `like` to the event `event_id`. For each of `persons` (the hub's
+/// person IDs), it copies the list of source records that link the event to that person. A person is skipped unless both events
+/// are indexed under them.
 pub async fn copy_source_records(tx: &mut Tx, persons: &[impl db::Cells], event_id: &str, like: &str) -> Result<(), Error> {
     let sql = "UPDATE person_event SET records = COALESCE((SELECT w.records FROM person_event w \
                WHERE w.person_key = person_event.person_key AND w.event_id = $3), records) \
@@ -138,8 +139,9 @@ pub async fn add_parked(tx: &mut Tx, dead_letters: &BTreeMap<&str, i64>, sign: i
     tx.execute(sql, &[Arg::rows(dead_letters), sign.into()]).await.map(drop)
 }
 
-/// Marks records as rejected in the reconciliation after their dead letters were discarded. `dead_letters` maps each occurrence
-/// ID to its number of discarded dead letters, which is subtracted from its open and parked deliveries if it has parked ones.
+/// Marks records as rejected in the reconciliation after their dead letters were discarded. `dead_letters` maps each record's
+/// occurrence ID to its number of discarded dead letters. If the record has parked (dead-lettered) deliveries, that number is
+/// subtracted from both its unfinished and its parked deliveries.
 pub async fn reject_discarded(tx: &mut Tx, dead_letters: &BTreeMap<&str, i64>) -> Result<(), Error> {
     let sql = "UPDATE arrival SET state = 'rejected', \
                     open = CASE WHEN parked > 0 THEN open - CAST(value ->> 1 AS BIGINT) ELSE open END, \
@@ -237,8 +239,9 @@ pub async fn link_new_person_events(tx: &mut Tx, links: &BTreeSet<(String, Strin
     Ok(tx.read(sql, &[Arg::rows(links)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Notes in `push_counted` that these occurrence IDs of pushed records are included in their source's reconciliation total. The
-/// `i64` is the order key stored with each. Returns the IDs that were not noted before.
+/// Notes in `push_counted` that these occurrence IDs of pushed records are included in their source's reconciliation total.
+/// Each `i64` is the record's order key, a sort position comparable with those of dead letters. Returns the IDs that were not
+/// noted before.
 pub async fn insert_counted(tx: &mut Tx, occurrences: &[(&Occurrence, i64)]) -> Result<Vec<String>, Error> {
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
            ON CONFLICT DO NOTHING RETURNING occurrence";
@@ -396,8 +399,8 @@ pub struct SentUnder<'a> {
     pub event: &'a str,
 }
 
-/// Indexes events under the persons they mention. For an existing pair of person and event, replaces its marks, which identify
-/// the source records behind the mention. `mentions` must be sorted.
+/// Adds each of `mentions` to the person-to-event index. If the pair of person and event already exists, only its `marks` are
+/// replaced. These identify the source records that link the event to the person. `mentions` must be sorted.
 ///
 /// # Errors
 /// The database failed.
@@ -411,8 +414,8 @@ pub async fn upsert_mentions(tx: &mut Tx, mentions: &[MarkedMention<'_>]) -> Res
     tx.put(sql, [Arg::rows(mentions.iter().map(|mention| (mention.person, mention.event, &mention.marks)))]).await
 }
 
-/// Stores that each event was once sent to partners under a person key (the hub's ID of a person) that it no longer refers to.
-/// Such a row lists no source records. Existing rows are unchanged.
+/// Adds each event in `sent` to the person-to-event index under a former person ID: one that partners were sent, but that the
+/// event no longer refers to. Such an index row lists no source records. Existing rows are unchanged.
 ///
 /// # Errors
 /// The database failed.

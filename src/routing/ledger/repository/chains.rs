@@ -30,7 +30,7 @@ fn ledger_row(row: &CheckedRow) -> LedgerRow {
     }
 }
 
-/// Runs a query that selects [`COLUMNS`], and fails if a row is damaged.
+/// Returns the audit ledger rows that a query finds. `sql` must select [`COLUMNS`]. Fails if a row is damaged.
 async fn intact_rows(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<LedgerRow>, Error> {
     let rows = checked::read(store, KINDS, sql, args).await?;
     Ok(checked::require_intact("ledger", rows)?.iter().map(ledger_row).collect())
@@ -76,8 +76,9 @@ pub(crate) async fn rows_of_events(store: &Store, events: &BTreeSet<String>) -> 
     intact_rows(store, &sql, &[ids]).await
 }
 
-/// Returns a ledger chain's next table row after the sequence number `seq`, and the rows that end within `lines` entries of it.
-/// Packs (rows of many compressed entries) are not expanded, and a damaged row becomes a placeholder.
+/// Returns the table rows that hold about `lines` entries of a ledger chain after the sequence number `seq`, oldest first. The
+/// count starts at the next existing row, so a hole does not give an empty page. Packs (rows of many compressed entries) are
+/// not expanded, and a damaged row becomes a placeholder.
 pub(crate) async fn rows_after(store: &Store, chain: &str, seq: i64, lines: i64) -> Result<Vec<LedgerRow>, Error> {
     let sql = format!(
         "SELECT {COLUMNS} FROM ledger WHERE chain = $1 AND seq > $2 \
@@ -239,8 +240,9 @@ pub(crate) async fn heads_and_checkpoints(store: &Store) -> Result<Vec<StoredHea
     stored_heads(store, sql, &[]).await
 }
 
-/// Returns a ledger chain's signed head, and its checkpoints (earlier signed heads) up to the first at or after the sequence
-/// number `last`. Any before `from` are left out. It is one statement, because a writer updates both.
+/// Returns the signed positions needed to verify a ledger chain from the sequence number `from` to `last`. These are its head,
+/// and its checkpoints (earlier signed heads) up to the first at or after `last`. Positions before `from` are left out. One
+/// statement reads both tables, because a writer updates both.
 pub(crate) async fn heads_around(store: &Store, chain: &str, from: i64, last: i64) -> Result<Vec<StoredHead>, Error> {
     let sql = "SELECT chain, seq, hash, signature FROM ledger_head WHERE chain = $1 AND seq >= $2 \
      UNION ALL SELECT chain, seq, hash, signature FROM ledger_checkpoint WHERE chain = $1 AND seq >= $2 \

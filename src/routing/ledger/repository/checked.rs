@@ -90,7 +90,9 @@ pub(super) fn require_intact(table: &str, rows: Vec<CheckedRow>) -> Result<Vec<C
     fault.map_or(Ok(rows), Err)
 }
 
-/// Builds a skip-scan query over the distinct values of an index's leading column. `columns` refers to each value as `one`.
+/// Builds a query that returns one row for each distinct value of `table.column`, which must be an index's leading column. It
+/// skips from value to value instead of scanning the table. `columns` is the select list, in which the name `one` stands for
+/// the value.
 pub(super) fn distinct_values_sql(table: &str, column: &str, columns: &str) -> String {
     format!(
         "WITH RECURSIVE seen(one) AS (SELECT MIN({column}) FROM {table} \
@@ -123,8 +125,8 @@ async fn check_rows(
     Ok(rows.into_iter().map(|row| CheckedRow::of_bytes(row, kinds)).collect())
 }
 
-/// Wraps a SQLite query to return text as bytes, plus a last column that says whether all values have the right type. Correct
-/// bytes with a wrong type are damage too, because no search finds them.
+/// Wraps the SQLite query `sql` so that text is returned as bytes. An added last column says whether each value has the type in
+/// `kinds` (`t` text, `n` integer) or is NULL. Correct bytes with a wrong type are damage too, because no search finds them.
 fn as_bytes(kinds: &str, sql: &str) -> String {
     let (mut names, mut values, mut type_checks) = (Vec::new(), Vec::new(), Vec::new());
     for (column, kind) in kinds.char_indices() {

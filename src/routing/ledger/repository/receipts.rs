@@ -89,8 +89,8 @@ pub(crate) async fn any_completed(store: &Store, deliveries: &[String]) -> Resul
     Ok(rows.first().map(|row| CompletedDelivery { id: row.text(0), subscription: row.text(1), at: row.int(2) }))
 }
 
-/// Lists the receivers that have receipts, with an error for each damaged name. An unmigrated database lacks the index for
-/// this, so a sample is used there.
+/// Returns the names of the partners that have delivery receipts, and an error for each name that is damaged in the database.
+/// An unmigrated database lacks the index for this, so only a million receipts are read there.
 pub(crate) async fn receivers(store: &Store) -> Result<(Vec<String>, Vec<Fault>), Error> {
     let rows = if store.read_if_exists("ledger_root", "SELECT COUNT(*) FROM ledger_root", &[]).await?.is_empty() {
         let sql = "SELECT DISTINCT subscription FROM (SELECT subscription FROM receipt LIMIT 1000000) AS sample";
@@ -137,8 +137,9 @@ pub async fn receivers_with_outstanding(store: &Store) -> Result<Vec<String>, Er
     Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns whether reconciliation shows more records in flight than the partners' counts of unfinished deliveries add up to.
-/// Some then date from database format 1, which kept no such counts.
+/// Returns whether some records in flight are missing from the per-partner counts of unfinished deliveries. That is so if
+/// reconciliation shows more records in flight than those counts add up to. Such records date from database format 1, which
+/// kept no per-partner counts.
 ///
 /// # Errors
 /// The database failed.
