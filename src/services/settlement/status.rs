@@ -23,11 +23,11 @@ pub(super) struct EligibilityFact {
     pub deleted_on: Option<String>,
 }
 
-/// Returns the person's records that may count towards eligibility on `day`.
+/// Returns the `facts` that may count towards eligibility on `day`. Records that are not deleted always pass.
 ///
-/// A deleted case counts only from its `known_from` or application date until its deletion. The tekun (extreme poverty support)
-/// system dates most cases from 2006, so a row that existed for a month by mistake would otherwise grant aid for all those
-/// years.
+/// A deleted case passes only from its `known_from` date, or its application date if it has none, until the day before its
+/// deletion. The tekun (extreme poverty support) system dates most cases from 2006, so a row that existed for a month by
+/// mistake would otherwise grant aid for all those years.
 pub(super) fn applicable_facts(facts: &[EligibilityFact], day: Date) -> impl Iterator<Item = &EligibilityFact> {
     let date = clock::iso_date(day);
     facts.iter().filter(move |fact| {
@@ -44,10 +44,10 @@ pub(super) fn ends_by_deletion(case: &Value) -> bool {
     case["category"] == "TK" && matches!(case["status"].as_str(), Some("IN_BENEFIT" | "ADJUSTED"))
 }
 
-/// Returns the person's highest-priority assistance category on `day` with the division code of the entitling record, or else,
-/// as the second value, the reason for ineligibility.
+/// Determines the person's highest-priority assistance category on `day`. Returns `(Some((category, division code of the
+/// entitling record)), None)`, or `(None, Some(reason))` if the person died earlier or has no assistance status.
 ///
-/// Within a category the newest record wins, because after a move the old county often ends its case months later.
+/// Within a category the record that began last wins, because after a move the old county often ends its case months later.
 pub(super) fn determine_category(facts: &[EligibilityFact], day: Date) -> (Option<(&'static str, &str)>, Option<&'static str>) {
     let date = clock::iso_date(day);
     let died = |fact: &EligibilityFact| {
@@ -113,10 +113,10 @@ fn category(fact: &EligibilityFact, date: &str) -> Option<&'static str> {
     (within && applies).then_some(category)
 }
 
-/// Returns whether a case granted benefits on `date`.
+/// Returns whether an assistance case granted benefits on `date`, judging by the last step of its history up to that date.
 ///
-/// Few sources send a full history. Unless the history says otherwise, an active case counts from its application, and an
-/// ended case counts until the step that ended it.
+/// Few sources send a full history. Where the history does not decide, an active case counts from its application, and an ended
+/// case counts until the step that ended it.
 fn in_benefit(case: &Value, date: &str) -> bool {
     if case["granted"] == false {
         return false;

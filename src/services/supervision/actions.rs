@@ -136,9 +136,11 @@ async fn suppress_without_audit(store: &Store, id: &str, note: &str) -> Result<b
     facts::suppress_alert(store, id, &redact_numbers(note)).await
 }
 
-/// Returns whether the alert's evidence still lists the records that the officer saw, since closing or suppressing it covers
-/// exactly those records. Also invalidates rule evaluations in progress, which could add evidence on the assumption that the
-/// alert is open.
+/// Returns whether an alert's stored evidence still lists the same records as when the officer loaded `task`. Closing or
+/// suppressing the alert covers exactly those records.
+///
+/// It also increments the rules revision, so that rule evaluations in progress are discarded. They could add evidence on the
+/// assumption that the alert is open.
 async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
     // This blocks new results until commit, and must come before any lock on an alert.
     persons::increment_rules_revision(tx).await?;

@@ -32,8 +32,9 @@ pub(super) fn join(evidence: &mut Value, more: &Value) {
     }
 }
 
-/// Merges stored evidence into the alerts in `found` whose rule sets `reopens`. Returns the IDs of closed alerts that must
-/// reopen because their evidence has a new source record.
+/// Merges the stored evidence into each alert in `found` whose rule sets `reopens` (evidence accumulates across evaluations).
+/// Returns the IDs of closed alerts that must reopen because their evidence has a new source record. Other closed alerts keep
+/// the evidence that they were closed with.
 pub(super) async fn merge_with_stored(
     store: &Store,
     rules: &[Rule],
@@ -79,9 +80,9 @@ pub(super) fn digest(evidence: &str) -> String {
     unlike_numbers(&sha256(&framed(&[], causes)))
 }
 
-/// Returns whether the source record named by `cause` awaits its first evaluation or changed after `closed_at`, so that the
-/// officer who closed the alert cannot have seen it. Alerts of format 1 need this check because they may not list all their
-/// causes.
+/// Returns whether the source record that the evidence entry `cause` names awaits its first evaluation or changed after
+/// `closed_at`. The officer who closed the alert then cannot have seen it. Alerts stored in data format 1 need this check,
+/// because their evidence may be incomplete.
 fn is_new_since(batch: &FactBatch, cause: &Value, closed_at: i64) -> bool {
     let mut since = batch.facts.iter().filter(|fact| fact.is_new || fact.at > closed_at);
     since.any(|fact| is_of(cause, fact))

@@ -22,8 +22,8 @@ pub(super) fn current_facts<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec
     facts
 }
 
-/// Returns the ended assistance cases that a person's records held before their source keys were reused, each paired with the
-/// JSON that rule conditions see.
+/// Returns a person's earlier assistance cases: ended cases whose key the source system has since reused for a new case. Each
+/// result pairs the current record with the earlier case's JSON, as rule conditions see it.
 pub(super) fn earlier_cases<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec<FactView<'a>> {
     let facts = unit.facts.iter().map(|&(index, relation)| (&batch.facts[index], relation));
     facts
@@ -64,8 +64,8 @@ fn add_reversals(facts: &mut [FactView<'_>]) {
     }
 }
 
-/// Adds a `former_holders` field to each assistance payment, listing the allowances that use another bank account now but had
-/// not yet left the payment's account in the payment's month.
+/// Adds a `former_holders` field to each assistance payment. It lists the allowances that used to be paid into the payment's
+/// bank account, and whose last month on that account is the payment's month or later.
 fn add_former_holders(facts: &mut [FactView<'_>]) {
     let mut former: BTreeMap<&str, Vec<(&String, Value)>> = BTreeMap::new();
     for (fact, view) in &*facts {

@@ -192,10 +192,11 @@ impl RuleEngine {
         tx.commit().await
     }
 
-    /// Returns the IDs of open alerts on the records in `batch` or `objects` that no rule finds any more for any person. Alerts
-    /// in `reopened` count as open.
+    /// Finds the open alerts that no longer apply. They concern records in `batch` or `objects`, and their rule no longer
+    /// raises them for any person. Alerts in `reopened` count as open.
     ///
-    /// The second value lists the records with an open `NUMBER_NOT_USED` alert, which belongs to no rule.
+    /// Returns their IDs, and the IDs of the records with an open `NUMBER_NOT_USED` alert, which the router raises and no rule
+    /// does.
     async fn resolved_alerts(
         &self,
         batch: &FactBatch,

@@ -147,8 +147,9 @@ impl UnitEvaluator<'_> {
         }
     }
 
-    /// Builds an alert's evidence, a JSON list of references to the records in `hit` that the rule's condition returned. If
-    /// `hit` is empty, uses the person's records in the rule's `evidence` datasets.
+    /// Builds an alert's evidence as a JSON list of references to source records. `hit` has the records that the rule's
+    /// condition returned. If it is empty, the evidence is the person's records in the datasets that the rule's `evidence`
+    /// setting lists.
     fn evidence_of(&self, rule: &Rule, hit: &[Value]) -> Value {
         let named: BTreeSet<usize> = if hit.is_empty() {
             (0..self.facts.len())

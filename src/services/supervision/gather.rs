@@ -49,10 +49,11 @@ async fn affected_persons(store: &Store, objects: &[String], linked: &LinkedObje
     repository::persons_named_by(store, all).await
 }
 
-/// Extends `first` (record IDs and queue times) with the same persons' other records that await evaluation.
+/// Returns the queued records in `first` plus other queued records of the same persons, as queue times by record ID.
 ///
-/// Each batch reads all of a person's records, so changes that arrived together should be evaluated together. The limit is the
-/// number of records that rules see per person. With a lower limit, the person would be evaluated repeatedly.
+/// Each batch reads all of a person's records, so changes that arrived together should be evaluated together. At most
+/// `MAX_FACTS_PER_PERSON` records are added, the number that rules see per person. With a lower limit, the person would be
+/// evaluated repeatedly.
 pub(super) async fn due_of_same_persons(store: &Store, first: Vec<(String, i64)>) -> Result<BTreeMap<String, i64>, Error> {
     let limit = i64::try_from(MAX_FACTS_PER_PERSON).unwrap_or(i64::MAX);
     let related = facts::due_of_same_persons(store, first.iter().map(|(object, _)| object).collect(), limit).await?;

@@ -53,8 +53,8 @@ pub(super) struct NamingObject {
     pub object_id: String,
 }
 
-/// Loads the IDs of the records that name each person, ordered by record ID. Each pair in `keys` is the person to report and a
-/// person key to search for. Keys that were merged into that key are searched too.
+/// Loads the IDs of the records that name each person, ordered by record ID. `keys` has `(person, key)` pairs. Records that
+/// name `key`, or an old key that was merged into it, are returned under `person`.
 pub(super) async fn objects_naming(store: &Store, keys: &[(&String, &String)]) -> Result<Vec<NamingObject>, Error> {
     let sql = "WITH asked AS (SELECT value ->> 0 AS id, value ->> 1 AS k FROM {rows}), \
                same AS (SELECT id, k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \

@@ -167,8 +167,8 @@ impl Rule {
         all.map(|fault| fault.in_file(self.file.as_str())).collect()
     }
 
-    /// Warns if the rule's ID is that of a built-in finding. A rule ends all open alerts with its ID that it does not find,
-    /// including the hub's own.
+    /// Returns a warning if the rule's ID is also the ID of an alert that the hub raises without a rule file. A rule ends every
+    /// open alert with its ID that it does not raise itself, so it would end those built-in alerts.
     fn taken_id(&self) -> Option<Fault> {
         let id = BUILT_IN_FINDINGS.iter().find(|own| **own == self.definition.id)?;
         let message = format!("`{id}` is a built-in finding, and this rule would end its alerts");

@@ -104,8 +104,9 @@ fn measure(rule: &str, planted: &BTreeSet<&str>, found: &BTreeSet<&str>) -> Rule
     }
 }
 
-/// Returns the source system and record key of a violation that the simulator planted, in the format of [`found_key`]. Only
-/// rule R6 uses the person's `name`.
+/// Returns `<system> <record key>` for a violation that the simulator planted, normalized so that it equals the [`found_key`]
+/// of the matching alert. Only rule R6 (public notice too short) uses `name`, because the hub stores a separate notice per
+/// household.
 fn planted_key(rule: &str, system: &str, key: &str, name: Option<&str>, hash: &KeyedHash) -> String {
     let hidden = |key: String| if has_identity_number(&key) { hash.hex(&key) } else { key.to_lowercase() };
     match rule {
@@ -124,8 +125,9 @@ fn planted_key(rule: &str, system: &str, key: &str, name: Option<&str>, hash: &K
     }
 }
 
-/// Returns the source system and key of the alert's record as one string, for comparison with the ground truth. An R7 filing
-/// has a hub-generated number, so the assistance case in its evidence identifies it instead.
+/// Returns `<system> <record key>` for the alert's record, for comparison with the simulator's ground truth. For rule R7 (near
+/// relative without a spot check), the record has a hub-generated number, so the key of the assistance case in the alert's
+/// evidence is used instead.
 fn found_key(alert: &Alert) -> String {
     let (system, subject) = (alert.system.as_str(), alert.subject.as_str());
     match alert.rule.as_str() {

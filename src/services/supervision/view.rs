@@ -56,9 +56,11 @@ impl<'a> ConditionFacts<'a> {
         Some(view)
     }
 
-    /// Returns copies of this view with growing samples of `dataset`, or no copies if it has at most `SAMPLING_THRESHOLD`
-    /// records. Among thousands of mutually exclusive records, most match against the first few, and only the rest need larger
-    /// samples.
+    /// Returns copies of this view that keep only a sample of `dataset`, each sample `GROWTH` times larger than the last.
+    /// Returns no copies if the dataset has at most `SAMPLING_THRESHOLD` records.
+    ///
+    /// This speeds up rules that compare records pairwise. Among thousands of mutually exclusive records, most already conflict
+    /// with one in a small sample.
     pub fn samples(&self, dataset: &'a str) -> Vec<Self> {
         let Some(mut records) = self.by_dataset.get(dataset).filter(|records| records.len() > SAMPLING_THRESHOLD).cloned() else {
             return Vec::new();

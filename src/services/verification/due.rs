@@ -43,7 +43,7 @@ pub struct DueQueries {
 }
 
 impl DueQueries {
-    /// Returns all queries, or an error if any could not be decrypted.
+    /// Returns the asset queries that are ready to send, or a decryption error if any loaded query could not be decrypted.
     pub fn require_all(self) -> Result<Vec<Query>, Error> {
         if self.undecryptable.is_empty() { Ok(self.queries) } else { Err(sealed::decryption_error()) }
     }

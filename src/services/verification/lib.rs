@@ -93,7 +93,8 @@ pub struct Subject {
 }
 
 impl Subject {
-    /// Creates a subject with a resident ID number.
+    /// Creates a person to query, identified by name and resident ID card number. The number is neither validated nor
+    /// normalized.
     pub fn resident(name: &str, id_number: &str) -> Self {
         Self { name: name.to_owned(), id_type: resident(), id_number: id_number.to_owned() }
     }
@@ -106,8 +107,9 @@ impl Subject {
             && canonical_id_number(&self.id_number) == canonical_id_number(id_number)
     }
 
-    /// Returns whether this household member and `other` share an ID number in a way that would miscount them: one person
-    /// listed twice, or two persons under a placeholder number.
+    /// Returns whether this household member and `other` share an ID number in a way that would miscount them. That means one
+    /// person listed under two document types or two spellings of the number, or two names under a number that is not a valid
+    /// resident ID number.
     fn clashes(&self, other: &Self) -> bool {
         let [own, others] = [self, other].map(|one| canonical_id_number(text::without_apostrophe(&one.id_number)));
         if own != others {
@@ -143,8 +145,9 @@ fn number(id_number: &str) -> String {
     text::compact_upper(&text::visible_text(id_number), id_number.len())
 }
 
-/// Converts a resident ID number to its 18-character form. Other numbers are only compacted. That includes a number with a
-/// leading apostrophe, which a stored request may have and under which providers would find nobody.
+/// Converts a valid resident ID number to its 18-character form. Any other number is only upper-cased and stripped of spaces
+/// and invisible characters. So is a number with a leading apostrophe, which a stored request may have and under which
+/// providers would find nobody.
 fn canonical_id_number(id_number: &str) -> String {
     let seen = text::visible_text(id_number);
     match ResidentId::parse(&seen) {
@@ -172,10 +175,11 @@ const EXPECTED_ID_NUMBER: &str = "the number on that document. A resident ID num
 /// Maximum length of an ID number in `asset-query`, in characters.
 const MAX_ID_NUMBER_CHARS: usize = 30;
 
-/// Validates an ID number for its document type. With a mistyped number, providers would find nothing and the household would
-/// appear to be within its limit.
+/// Returns whether an ID number is valid for its document type. With a mistyped number, providers would find nothing and the
+/// household would appear to be within its asset limit.
 ///
-/// It uses the schema's rule, so an 18-character number passes even if the hub does not know its county.
+/// Resident ID numbers are checked by the schema's rule, so an 18-character number passes even if the hub does not know its
+/// county.
 fn is_valid_id_number(id_type: &str, id_number: &str) -> bool {
     let number = canonical_id_number(id_number);
     let fits = text::visible_text(id_number).chars().count() <= MAX_ID_NUMBER_CHARS;

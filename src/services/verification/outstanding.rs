@@ -76,8 +76,9 @@ pub enum ResendOutcome {
     Paused,
 }
 
-/// Schedules an unanswered asset query to be sent again at the provider's request or, for a mailbox, returns the event for the
-/// caller to store. `id` is a query number or a delivery ID. The household's authorisation is checked as for any query.
+/// Resends an unanswered asset query because the provider asked for it. `id` is a query number or a delivery ID. For API and
+/// file providers, it schedules the query again. For a provider that polls a mailbox, it returns the event for the caller to
+/// store. The household's authorisation is checked as for any query.
 pub async fn resend(
     verifications: &VerificationStore,
     agreements: &Agreements,

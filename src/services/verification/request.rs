@@ -118,7 +118,8 @@ async fn try_begin(verifications: &VerificationStore, request: &Request, by: &st
     Ok(outcome)
 }
 
-/// Returns whether the existing request was accepted and has the same content and submitter.
+/// Returns whether `request` is a resubmission of the stored verification request `existing`: the stored request was not
+/// rejected, has the same content hash, and was also submitted by `by`.
 fn is_repeat(verifications: &VerificationStore, existing: &ExistingRequest, request: &Request, by: &str) -> bool {
     let stored: Value = serde_json::from_str(&existing.kinds).unwrap_or_default();
     let is_same = stored["content"] == numbers::content_hash(&verifications.keys, request)

@@ -8,10 +8,11 @@ use settings::keys::Keys;
 /// Number of mailbox entries decrypted at once.
 const PAGE: u32 = 1000;
 
-/// Fills in the delivery IDs of the queries that wait in mailboxes, which format 1 did not record. Without its ID, a withheld
-/// query is not cancelled, so its report waits for the deadline and blames the provider.
+/// Fills in the delivery IDs of asset queries that wait in providers' mailboxes, because data format 1 did not store them.
+/// Without its ID, a query withheld from the provider is not cancelled, so its report waits for the deadline and blames the
+/// provider.
 ///
-/// It searches all mailboxes, because a provider's partner file may be missing or invalid when the step runs.
+/// It searches all mailboxes, because a provider's partner file may be missing or invalid during the upgrade.
 pub async fn fill_query_delivery_ids(store: &Store, keys: &Keys) -> Result<(), Error> {
     let mailboxes = Mailboxes::new(store.clone(), keys.clone());
     for partner in mailbox::partners_with_waiting(store).await? {

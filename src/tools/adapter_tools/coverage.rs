@@ -101,7 +101,8 @@ pub fn ignore_key<'a>(ignore: &'a BTreeMap<String, String>, object: &str, path: 
     ignore.iter().find(|(key, reason)| covers(key) && !reason.trim().is_empty()).map(|(key, _)| key.as_str())
 }
 
-/// Returns whether `path` is a column of a joined child table that another source object reads directly and maps.
+/// Returns whether `path` is a column of a child table that `analyzed` joins, and some source object in `all` reads that table
+/// directly and uses the column in its mapping script.
 fn child_is_mapped(all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
     let [name, any, column] = &path.parts[..] else { return false };
     let children = tables(analyzed.object.options.get("children"));
@@ -127,7 +128,8 @@ pub(crate) fn parent_maps_it(all: &[AnalyzedObject<'_>], analyzed: &AnalyzedObje
     })
 }
 
-/// Returns whether the source connector uses the field for joining, polling or sequencing.
+/// Returns whether the source connector itself needs the field `path`: as the watermark or update time for polling, as the
+/// sequence column, or as a column that joins a child table.
 fn used_by_source(analyzed: &AnalyzedObject<'_>, path: &FieldPath) -> bool {
     let option = |name: &str| analyzed.object.options.get(name).and_then(toml::Value::as_str);
     let polled = ["watermark", "updated"].into_iter().filter_map(option).chain(analyzed.object.sequence.as_deref());

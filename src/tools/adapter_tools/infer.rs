@@ -106,8 +106,10 @@ pub fn infer(spec: &AdapterSpec, object: &ObjectSpec, input: &FilePath) -> Resul
     Ok(drifts)
 }
 
-/// Reads the file `input` in the source object's declared format, and returns its valid and invalid rows. If a sheet lacks some
-/// declared `columns`, adds them to `drifts` and reads it using the rest, to find out which columns it has instead.
+/// Reads the file `input` in the source object's declared format, and returns its valid and invalid rows.
+///
+/// If a sheet lacks some declared `columns`, reports them in `drifts` and reads the sheet again without them, to show which
+/// columns it has. Fails if half or more are missing, because a data row could then be mistaken for the header.
 fn declared_rows(
     spec: &AdapterSpec,
     object: &ObjectSpec,
@@ -131,8 +133,8 @@ fn declared_rows(
     sample::rows_of(spec, &lenient, input).map_err(|_| faults)
 }
 
-/// Reports the sheets of the workbook `input` that are read by none of the adapter's source objects whose file pattern matches
-/// its name.
+/// Returns one difference for each sheet of the workbook `input` that the adapter does not read. Only source objects whose file
+/// pattern matches the file name are considered. If there are none, the result is empty.
 fn unread_sheets(spec: &AdapterSpec, input: &FilePath, bytes: &[u8]) -> Vec<Drift> {
     let name = input.file_name().map(|name| name.to_string_lossy().to_lowercase()).unwrap_or_default();
     let matching = spec.objects.iter().filter(|object| sample::is_file_of(object, &name));
@@ -213,8 +215,8 @@ fn compare_columns(spec: &AdapterSpec, analyzed: &AnalyzedObject<'_>, rows: &[Va
     }
 }
 
-/// Returns the columns of `rows` that remain after removing JSON object keys that are data and not field names, so that their
-/// names are safe to show.
+/// Returns the columns of `rows` whose names are safe to show. JSON keys that are personal data, such as a person's name or ID
+/// number used as a key, are left out.
 fn without_data(rows: &[Value]) -> Vec<columns::Column> {
     let mut rows = rows.to_vec();
     data_keys::empty(rows.iter_mut().collect());
@@ -235,7 +237,8 @@ fn masked_path(path: &FieldPath, safe_columns: &[columns::Column]) -> FieldPath 
     FieldPath::row(parts)
 }
 
-/// Returns whether a column type can be recognized from its values alone.
+/// Returns whether a column type can be recognized from its values alone. That is true for ID numbers, social credit codes,
+/// mobile numbers, division codes, dates and times.
 fn is_strict(column_type: &ColumnType) -> bool {
     matches!(
         column_type,

@@ -45,10 +45,10 @@ fn has_personal_data(text: &str) -> bool {
     NAMES.iter().any(|name| text.contains(name)) || text.split(|c: char| !c.is_ascii_alphanumeric()).any(number)
 }
 
-/// Verifies and reads the file from `open` twice each, and returns its rows. Panics if the two runs differ, rows are out of
-/// order, or an error is malformed.
+/// Checks a file reader on one fuzz input, and returns the rows read. It runs `format`'s verification twice and reads the rows
+/// twice, each time from a fresh `open()`. Panics if the two runs differ, rows are out of order, or an error is malformed.
 ///
-/// With `exact`, the number of rows must equal the verified count. It is off for fixed-width files, whose header and trailer
+/// With `exact`, the number of rows must equal the verified count. Pass false for fixed-width files, whose header and trailer
 /// records are not counted but may be invalid.
 pub fn format(format: &dyn Format, exact: bool, open: &dyn Fn() -> Box<dyn Input>) -> Vec<Row> {
     let verified = format.verify(&mut *open());

@@ -97,12 +97,13 @@ pub fn of_kind(kind: SourceKind) -> Vec<ObjectOptions> {
     of_kind.map(named).collect()
 }
 
-/// Returns the project's schemas.
+/// Returns the shared registry of the hub's dataset schemas, for fuzz targets to validate records against.
 pub fn registry() -> &'static SchemaRegistry {
     &REGISTRY
 }
 
-/// Returns the labels that a target's inputs may start with, for building seeds.
+/// Returns the labels of the reader configurations of the fuzz target `target`. A seed input starts with one of these labels on
+/// its first line to select that configuration.
 pub fn labels(target: &str) -> Vec<String> {
     reader_configs(target).iter().map(|config| config.label.clone()).collect()
 }

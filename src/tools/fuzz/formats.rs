@@ -98,7 +98,8 @@ fn split_memo(bytes: &[u8]) -> (&[u8], Option<&[u8]>) {
     }
 }
 
-/// Asserts that rows written with our own writer are read back unchanged.
+/// Writes up to `MAX_ROUND_TRIP_ROWS` of `rows` with `write`, and asserts that the reader for `format`, with the TOML
+/// `options`, reads them back unchanged. Does nothing if there are no rows or `write` returns `None`.
 fn assert_round_trip(format: &str, options: &str, rows: &[DecodedRow], write: impl Fn(&[DecodedRow]) -> Option<Vec<u8>>) {
     let rows = &rows[..rows.len().min(MAX_ROUND_TRIP_ROWS)];
     let Some(bytes) = write(rows).filter(|_| !rows.is_empty()) else { return };

@@ -76,7 +76,7 @@ pub const TARGETS: &[Target] = &[
     target("people", people, 1, &["·", "（", "曾用名", "路", "号", "栋", "室", "闰", "农历", "0431-", "+86"]),
 ];
 
-/// Returns the target with this name.
+/// Returns the fuzz target with this name, or `None` if there is none.
 pub fn named(name: &str) -> Option<&'static Target> {
     TARGETS.iter().find(|target| target.name == name)
 }

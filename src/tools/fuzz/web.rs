@@ -40,7 +40,8 @@ pub fn soap(bytes: &[u8]) {
     }
 }
 
-/// Fuzzes the parsing of a pushed body in a vendor's dialect. It is accepted completely or not at all.
+/// Fuzzes the parser for webhook request bodies in the source vendors' formats. A body must be accepted or rejected as a whole,
+/// with the same result each time.
 pub fn push(bytes: &[u8]) {
     let Some((object, body)) = object(&PUSH, bytes) else { return };
     let rows = http_push::rows_of(object, body);

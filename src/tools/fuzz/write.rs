@@ -24,7 +24,8 @@ pub fn csv(rows: &[DecodedRow]) -> Option<Vec<u8>> {
     Some(text.into_bytes())
 }
 
-/// Writes one CSV line. Each value is a quoted `="…"`, which preserves everything, including a leading apostrophe.
+/// Returns one CSV line, ending in CRLF. Each value is written as the Excel text formula `="…"`, so that the reader returns it
+/// unchanged, including a leading apostrophe.
 fn line<'a>(values: impl Iterator<Item = &'a str>) -> String {
     let cells: Vec<String> = values.map(|value| format!("\"=\"\"{}\"\"\"", value.replace('"', "\"\""))).collect();
     cells.join(",") + "\r\n"

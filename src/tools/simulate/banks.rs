@@ -27,7 +27,7 @@ const BANKS: [(&Bank, u64); 7] = [
     (&Bank { code: "CMB", short_name: "招行", bin: "622588", card_length: 16 }, 2),
 ];
 
-/// Picks a person's bank at random, weighted by share.
+/// Picks a simulated person's bank at random, using the weights in `BANKS`.
 pub fn draw(random: &mut Random) -> &'static Bank {
     random.weighted(&BANKS)
 }

@@ -112,7 +112,8 @@ fn last_month(died: Option<Date>, today: Date, random: &mut Random) -> (Month, b
 }
 
 impl Dibao {
-    /// Returns whether the benefit is paid for this month.
+    /// Returns whether this dibao (minimum living allowance) case is paid for `month`: its state is `70` (active), and the
+    /// month is from `from` to `until`, inclusive.
     pub fn paid(&self, month: Month) -> bool {
         self.state == "70" && self.from <= month && month <= self.until
     }

@@ -19,7 +19,7 @@ pub enum Ethnicity {
 }
 
 impl Ethnicity {
-    /// Returns the two-digit GB 3304 code.
+    /// Returns this ethnic group's two-digit code in the national standard GB 3304, such as `01` for Han.
     pub fn code(self) -> &'static str {
         match self {
             Self::Han => "01",

@@ -41,7 +41,8 @@ pub struct Geography {
 }
 
 impl Geography {
-    /// Reads the embedded division file.
+    /// Parses the embedded list of administrative divisions into the counties, townships, urban communities, villages and
+    /// functional zones that the simulator uses.
     pub fn load() -> Self {
         let mut places = Self {
             communities: Vec::new(),
@@ -75,12 +76,14 @@ impl Geography {
         &self.counties
     }
 
-    /// Iterates over the communities and then the villages, in file order.
+    /// Iterates over all places where simulated persons can live: urban communities first and then villages, each in the order
+    /// of the division list.
     pub fn all(&self) -> impl Iterator<Item = &Locality> {
         self.communities.iter().chain(&self.villages)
     }
 
-    /// Picks a home at random: half urban and half rural, uniformly within each.
+    /// Picks an urban community or a village at random as a home. Both kinds are equally likely, and so are all places of one
+    /// kind.
     pub fn home(&self, random: &mut Random) -> Locality {
         let list = if random.chance(5_000) { &self.communities } else { &self.villages };
         list[random.index(list.len())]
@@ -100,7 +103,8 @@ impl Geography {
         Some((u32::try_from(ordinal).unwrap_or(0), self.zones[ordinal]))
     }
 
-    /// Picks `count` consecutive townships to report a flood. Neighbours in the file are neighbours on the map.
+    /// Returns the codes of up to `count` neighbouring townships for a simulated flood. They are a random consecutive run of
+    /// the division list, whose order follows the map.
     pub fn neighbourhood(&self, count: usize, random: &mut Random) -> &[&'static str] {
         let count = count.min(self.townships.len());
         let start = random.index(self.townships.len() - count + 1);

@@ -206,7 +206,8 @@ fn generate_identity(role: &Role, place: Locality, family: &[Person], random: &m
     Namesake { name, birth: role.birth, man: role.man, ethnicity }
 }
 
-/// Returns the surname of a name: up to a middle dot, two characters for a compound surname, and otherwise one.
+/// Returns the surname of a Chinese name. It is the part up to and including a middle dot, or else a compound surname such as
+/// 欧阳, or else the first character.
 fn surname_of(name: &str) -> String {
     if let Some(dot) = name.find('·') {
         return name[..dot + '·'.len_utf8()].to_owned();

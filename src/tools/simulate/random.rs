@@ -11,7 +11,8 @@ pub struct Random {
 }
 
 impl Random {
-    /// Creates the stream for one entity. `stream` names the purpose, and `index` the row, person or file.
+    /// Creates a deterministic random number generator for one simulated entity. The same arguments always give the same
+    /// numbers. `stream` names the purpose, such as `disability`, and `index` identifies the row, person or file.
     pub fn new(seed: u64, stream: &str, index: u64) -> Self {
         let mut state = seed ^ 0x6a09_e667_f3bc_c908;
         for byte in stream.bytes() {

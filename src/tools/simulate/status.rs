@@ -128,7 +128,8 @@ fn qualifies_for_tekun(seed: u64, family: &Family, today: Date) -> bool {
     old && family.dibao.is_none() && Random::new(seed, "tekun", family.no).chance(TEKUN_RATE)
 }
 
-/// Returns a person's disability certificate, if they have one.
+/// Generates a simulated person's disability category, grade and certificate number, or returns `None` if they are not
+/// disabled. The result depends only on `seed` and the person, so all simulated systems agree.
 pub fn disability(seed: u64, person: &Person) -> Option<Disability> {
     let mut random = Random::new(seed, "disability", person.who.no);
     if !random.chance(DISABLED_RATE) {
@@ -140,7 +141,8 @@ pub fn disability(seed: u64, person: &Person) -> Option<Disability> {
     Some(Disability { category, grade, certificate: format!("{}{category}{grade}{reissue}", person.who.number) })
 }
 
-/// Returns a person's `veteran_type` code if the veterans' offices know them. The type fits their age, place and sex.
+/// Generates a `veteran_type` code that fits the person's age, sex and urban or rural home. Returns `None` for most persons,
+/// who get no veterans' benefit. The same arguments always give the same result.
 pub fn veteran(seed: u64, person: &Person, urban: bool, today: Date) -> Option<&'static str> {
     let mut random = Random::new(seed, "veteran", person.who.no);
     if !random.chance(VETERAN_RATE) {
@@ -157,7 +159,7 @@ pub fn veteran(seed: u64, person: &Person, urban: bool, today: Date) -> Option<&
     }
 }
 
-/// Returns a family's head and partner, the man first.
+/// Returns a family's head and their partner as `(man, woman)`. Returns `None` if the head has no partner of the other sex.
 pub fn couple(family: &Family) -> Option<(&Person, &Person)> {
     let head = family.members.first()?;
     let partner = family.members.iter().find(|person| matches!(person.relation, "11" | "12"))?;

@@ -30,8 +30,8 @@ pub(super) const OPEN: &str = "clearing_no = '' AND (adjusts = 1 OR (reverses = 
 /// SQL condition for settlements that are reconciled and so ready for a statement.
 pub(super) const READY: &str = "status = 'RECONCILED' AND recon = 'MATCH'";
 
-/// Returns the SQL expression for the number of the monthly payment statement that a row of `table` belongs to, by institution
-/// and county. `$2` is the month as `yyyymm`.
+/// Returns an SQL expression that builds the number of the monthly payment statement for a row of `table`:
+/// `QS<yyyymm>-<institution>-<county>`. The enclosing query must bind the month as `$2`.
 pub(super) fn statement_number_sql(table: &str) -> String {
     format!("'QS' || $2 || '-' || {table}.institution || '-' || {table}.county")
 }
@@ -378,8 +378,9 @@ pub(crate) async fn lines_to_reconcile(tx: &mut Tx, institution: &str, date: &st
     Ok(rows.iter().map(|row| HubLine { idem_key: row.text(0), aid: row.int(1), status: row.text(2), loss: row.int(3) }).collect())
 }
 
-/// Stores reconciliation results, and marks matching settlements as reconciled. `rows` is a JSON array whose rows start with
-/// the idempotency key and the result.
+/// Stores on each settlement the result of comparing it with the institution's daily file. A `MATCH` changes the status
+/// `SETTLED` to `RECONCILED`. `rows` is a JSON array of `[idempotency key, result, ...]`. `SITE_ONLY` rows have no settlement
+/// on that day and are skipped.
 pub(super) async fn save_results(tx: &mut Tx, rows: &str) -> Result<(), Error> {
     // Match by key only. With a date condition, PostgreSQL without statistics estimates one settlement and compares each with
     // every line. `SITE_ONLY` lines have no settlement on this day.
@@ -455,8 +456,8 @@ pub(crate) struct UnpublishedSettlement {
     pub published_state: String,
 }
 
-/// Loads the oldest settlements whose current state has not been published as a record, in pages of `limit`. Rows that
-/// `decrypt` rejects are skipped, and the last such error is returned with the other rows.
+/// Loads the oldest settlements whose current status and statement number have not been published as a record, reading `limit`
+/// rows per query. Rows whose body `decrypt` rejects are skipped. The second value is the last such decryption error, if any.
 pub(crate) async fn unpublished(
     store: &Store,
     limit: i64,
@@ -487,8 +488,8 @@ pub(crate) async fn unpublished(
     pages.open(open).await
 }
 
-/// Marks settlements as published in the state in which they were read. Returns their numbers, except for settlements that
-/// another process has marked since.
+/// Marks settlements as published, with the status and statement number that they had when loaded. Returns the settlement
+/// numbers that this call marked. A settlement that another process has marked since it was loaded is skipped.
 pub(crate) async fn mark_published(tx: &mut Tx, all: &[UnpublishedSettlement]) -> Result<BTreeSet<String>, Error> {
     let states: Vec<Value> = all
         .iter()

@@ -102,8 +102,8 @@ pub(crate) async fn aid_by_service(store: &Store, persons: &[String], year: i32)
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Returns the pharmacy aid in fen used in a year, by ID number hash. Each element of `holders` lists the hashes of all ID
-/// numbers of one patient.
+/// Returns the pharmacy aid in fen used in `year`, with one entry per ID number hash that has a usage row. Each element of
+/// `holders` lists the hashes of one patient's ID numbers. The amounts are not added up per patient.
 pub(crate) async fn pharmacy_aid(store: &Store, holders: &[Vec<String>], year: i32) -> Result<FxHashMap<String, i64>, Error> {
     let sql = "SELECT person, aid FROM aid_year WHERE person IN (SELECT value ->> 0 FROM {rows}) \
                AND year = $2 AND COALESCE(service = 'pharmacy', FALSE)";
@@ -166,8 +166,8 @@ pub(crate) async fn replace_openings(tx: &mut Tx, balances: &[&OpeningBalance<'_
     Ok(())
 }
 
-/// Counts the annual totals that exceed `cap` for chronic outpatients or differ from the sum of their settlements. It scans
-/// the table, and is meant for the load test.
+/// Counts the annual usage rows that are wrong in either of two ways: chronic outpatient aid exceeds `cap`, or the aid for any
+/// service differs from the sum of its settlements. It scans the table, and is meant for the load test.
 pub(crate) async fn count_cap_violations(store: &Store, cap: i64) -> Result<i64, Error> {
     let sql = "SELECT COUNT(*) FROM aid_year y WHERE y.aid > $1 AND y.service = 'outpatient_chronic' \
                OR y.aid <> (SELECT COALESCE(SUM(s.aid), 0) FROM settlement s WHERE s.person = y.person AND s.year = y.year AND s.service = y.service)";

@@ -144,7 +144,8 @@ pub(crate) async fn find_in(tx: &mut Tx, visit: VisitKey<'_>) -> Result<Option<S
     Ok(tx.read(FIND_VISIT, &visit.args()).await?.first().map(stored_visit))
 }
 
-/// Inserts a visit. Returns false if its number is taken or the patient has an open stay at the institution.
+/// Inserts a patient's visit to a hospital or pharmacy. Returns false, without a change, if the visit number is taken or the
+/// patient already has an open hospital stay at this institution.
 pub(crate) async fn insert(tx: &mut Tx, institution: &str, visit: StoredVisit) -> Result<bool, Error> {
     let sql = "INSERT INTO aid_visit (institution, visit_no, person, category, service, division, admit_date, state, body, at) \
                VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) ON CONFLICT DO NOTHING";
@@ -187,8 +188,9 @@ pub(crate) async fn cancel(tx: &mut Tx, visit: VisitKey<'_>) -> Result<(), Error
     Ok(())
 }
 
-/// Locks a patient's visit against cancellation until the transaction ends. Returns `false` if it is missing or cancelled, or
-/// has another `person` (ID number hash), service or admission date.
+/// Locks a patient's visit so that it cannot be cancelled until the transaction ends. Returns `false`, without locking, if the
+/// visit is missing or cancelled, or if its stored `person` (ID number hash), `service` or `admit_date` differs from the
+/// argument.
 pub(crate) async fn lock(tx: &mut Tx, visit: VisitKey<'_>, person: &str, service: &str, admit_date: &str) -> Result<bool, Error> {
     let sql = "UPDATE aid_visit SET state = state WHERE institution = $1 AND visit_no = $2 AND state <> 'CANCELLED' \
                AND person = $3 AND service = $4 AND admit_date = $5";

@@ -30,8 +30,8 @@ pub(super) struct Links {
 }
 
 impl Links {
-    /// Loads the households, cases, accounts and certificates that the records `objects` refer to. `with_gone` also includes
-    /// all those that the records referred to in the past.
+    /// Loads into `self` the links (households, cases, accounts and certificates) of the records with the IDs in `objects`.
+    /// With `with_gone`, it also loads the links that these records had in the past.
     pub(super) async fn read(
         &mut self,
         store: &Store,
@@ -54,7 +54,7 @@ impl Links {
 }
 
 /// Loads into `linked` the IDs of the records that share each link (a household, case, account or certificate). Skips links
-/// that are already loaded. A link that joins too many persons gets no records.
+/// that are already loaded. A link shared by more than `MAX_LINKED_PERSONS` persons gets an empty list.
 pub(super) async fn load_linked_objects(
     store: &Store,
     links: impl IntoIterator<Item = &Link>,

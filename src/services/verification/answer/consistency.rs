@@ -23,8 +23,9 @@ const KINDS: [&str; 2] = ["DEPOSIT", "WEALTH"];
 /// The other kinds that a verdict adds up.
 const SUMMED: [&str; 2] = ["SECURITY", "INSURANCE"];
 
-/// Rejects a current account that is listed twice, because it would be counted twice. Identical time deposits or products
-/// under one card are common, as are equal last digits, so they pass. `accounts` carry their indexes in `list`.
+/// Rejects an answer that lists a current account twice with the same full number, currency and positive balance, because it
+/// would be counted twice. Identical time deposits or products under one card are common, as are equal last digits, so they
+/// pass. `accounts` carry their indexes in the raw array `list`.
 pub(super) fn reject_duplicate_accounts(list: &[Value], accounts: &[(usize, Account)]) -> Result<(), Fault> {
     let mut seen = Vec::new();
     for (at, account) in accounts {
@@ -49,8 +50,8 @@ fn stated(totals: &Value) -> Result<[Option<Decimal>; 2], Fault> {
     Ok([fields.amount(TOTALS[0])?, fields.amount(TOTALS[1])?].map(|text| text?.parse().ok()))
 }
 
-/// Returns the accounts' non-zero amounts in yuan and, if there is foreign currency, an upper bound in yuan for its sum. The
-/// whole result is `None` if a foreign amount has no upper bound.
+/// Splits the accounts' non-zero amounts by currency. Returns the list of yuan amounts, and an upper bound in yuan for the sum
+/// of the foreign amounts (`None` if there are none). The whole result is `None` if a foreign amount has no upper bound.
 fn amounts(accounts: &[Account]) -> Option<(Vec<Decimal>, Option<Decimal>)> {
     let (mut yuan, mut foreign) = (Vec::new(), None);
     for account in accounts {
@@ -70,8 +71,9 @@ fn worth(item: &AssetItem) -> Option<Decimal> {
     item.value.as_ref()?.parse().ok()
 }
 
-/// Checks that an answer's deposit and wealth totals add up to the sum of its accounts, with or without overdrafts and the
-/// products in `items`. With foreign currency the exact sum is unknown, so only an upper bound is checked.
+/// Checks that an answer's deposit total plus its wealth total equals the sum of its accounts. That sum may include or omit
+/// overdrafts, and the products in `items`. With foreign currency the exact sum is unknown, so only an upper bound is checked.
+/// Passes if either total is missing.
 pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[AssetItem]) -> Result<(), Fault> {
     let ([Some(deposit), Some(wealth)], Some((amounts, foreign))) = (stated(totals)?, amounts(accounts)) else { return Ok(()) };
     let found: Decimal = amounts.iter().copied().sum();
@@ -84,11 +86,11 @@ pub(super) fn totals(totals: &Value, accounts: &[Account], items: &[AssetItem]) 
     Err(invalid_answer("/totals/deposit_total".to_owned(), "both totals together as the accounts have it"))
 }
 
-/// If an answer gives only one of the deposit and wealth totals, checks that it does not exceed the listed amounts, which would
-/// mean that money is missing. Skipped for partial answers, and for a bank's total that is not among the requested `kinds`.
+/// If an answer gives only one of the deposit and wealth totals, checks that this total does not exceed the sum of the listed
+/// amounts. A larger total would mean that money is missing from the list.
 ///
-/// `provider_kinds` lists the kinds that the provider answers. The total of a provider that is not a bank can only refer to
-/// those.
+/// Partial answers are exempt, and so is a bank's total for a kind outside the requested `kinds`. A provider counts as a bank
+/// if `provider_kinds`, the kinds that it answers, includes deposits or wealth products.
 pub(super) fn check_single_total(totals: &Value, answer: &Answer, kinds: &Value, provider_kinds: &[String]) -> Result<(), Fault> {
     let (at, total) = match stated(totals)? {
         [Some(total), None] => (0, total),

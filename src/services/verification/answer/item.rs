@@ -37,7 +37,9 @@ pub struct AssetItem {
     pub since: Option<String>,
 }
 
-/// Returns whether an element of an answer is an [`AssetItem`] and not a bank account.
+/// Returns whether an element of a provider's answer is an [`AssetItem`], such as a vehicle, and not a bank account. It is an
+/// item if it names a `kind`, has an empty `kind` with a `value`, or if `provider_kinds` includes neither deposits nor wealth
+/// products.
 pub(super) fn is_item(value: &Value, provider_kinds: &[String]) -> bool {
     let has_value = |name: &str| value.get(name).is_some_and(|field| !is_empty_value(field));
     // Providers that use one class for both also write an empty `kind` into accounts.
@@ -45,7 +47,9 @@ pub(super) fn is_item(value: &Value, provider_kinds: &[String]) -> bool {
     is_named || !provider_kinds.iter().any(|kind| kind == "DEPOSIT" || kind == "WEALTH")
 }
 
-/// Parses the item at index `at` of an answer. `provider_kinds` lists the kinds that the provider answers.
+/// Parses and validates an asset other than a bank account, such as a vehicle, at index `at` of a provider's answer. Its `kind`
+/// must be in `provider_kinds`, and may be omitted if that list has only one kind. Only the last four characters and a
+/// fingerprint of its number are kept.
 pub(super) fn parse_item(value: &Value, at: usize, provider_kinds: &[String]) -> Result<AssetItem, Fault> {
     let fields = AnswerFields::of(value, format!("/answers/{at}"), &FIELDS)?;
     let kind = match (fields.code("kind", "query_kind")?, provider_kinds) {

@@ -84,10 +84,10 @@ pub(super) fn read(value: &Value, provider_kinds: &[String]) -> Result<Answer, F
     })
 }
 
-/// Parses an answer's time into Unix milliseconds, assuming China time if there is no zone.
+/// Parses the time at which a provider answered into Unix milliseconds, assuming China time if there is no zone.
 ///
-/// Returns `None` for a bare date, which cannot order the answers of one day. Also returns `None` for a time further ahead
-/// than a wrong zone explains, because it would block all corrections.
+/// Returns `None` for invalid text and for a bare date, which cannot order the answers of one day. Also returns `None` for a
+/// time more than a day in the future, because it would block all corrections.
 fn parse_answer_time(text: &str) -> Option<i64> {
     let local = || date::cn_time(text).ok().filter(|moment| moment.time() != Time::MIDNIGHT);
     OffsetDateTime::parse(text, &Rfc3339)
@@ -97,7 +97,8 @@ fn parse_answer_time(text: &str) -> Option<i64> {
         .filter(|at| *at <= clock::millis() + clock::DAY_MS)
 }
 
-/// Parses the person that an answer is about.
+/// Parses the `subject` object of a provider's answer: the name, document type and ID number of the person that it is about.
+/// The document type defaults to the resident ID card.
 pub(super) fn subject(value: &Value) -> Result<Subject, Fault> {
     let fields = AnswerFields::of(value, "/subject".to_owned(), &SUBJECT)?;
     Ok(Subject {

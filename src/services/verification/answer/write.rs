@@ -126,8 +126,8 @@ async fn flag_rejected_corrections(tx: &mut Tx, inserted: &[QueryFault]) -> Resu
     Ok(())
 }
 
-/// Reopens verification requests so that a new report is issued: those in `answered` if the answer was late, and those in
-/// `corrected` if they have a report.
+/// Reopens verification requests that already have a report, so that a new report is issued. `answered` has the numbers of
+/// requests with a new answer, and `corrected` those with a corrected answer. Fails if a request in `answered` has been closed.
 ///
 /// Call this only while holding the ledger lock. A concurrent report without the answer has then either been issued or is
 /// waiting for the lock.

@@ -53,8 +53,10 @@ pub fn check_new_request(stored: Option<&StoredAuthorisation>, wanted: &Requeste
 }
 
 /// Checks that a household's authorisation exists, is unrevoked, valid today and signed, and covers the data kinds, division
-/// and persons in `wanted`. Turning 18 does not stop a request in progress, because it refers to a date when the member was a
-/// child.
+/// and persons in `wanted`.
+///
+/// It does not reject a member who has turned 18 since a guardian signed. A request in progress asks about a date when that
+/// member was still a child.
 pub(crate) fn check_still_valid(stored: Option<&StoredAuthorisation>, wanted: &RequestedScope<'_>) -> Result<(), Refusal> {
     let Some(stored) = stored else {
         return Err(Refusal(NO_AUTHORISATION, "no authorisation with this number is stored"));

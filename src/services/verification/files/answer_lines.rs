@@ -49,11 +49,11 @@ pub fn answers(lines: &[Vec<String>]) -> Vec<FileAnswer> {
     answers
 }
 
-/// Finds answers that may be missing an account, and returns their query numbers with the line of the stray account.
+/// Finds the answers in a bank's file that may be missing an account, because one of the person's account lines has a wrong
+/// query number. Returns each affected query number with the line number of that stray line.
 ///
-/// A stray account line has a query number that does not belong to its person. It is attributed to the person that it names,
-/// or else to the person last named above it. `queried` maps the bank's query numbers to the queried ID numbers, where those
-/// can still be read.
+/// A stray line belongs to the person that it names, or else to the person last named above it. `queried` maps the bank's query
+/// numbers to the queried ID numbers, with `None` where those can no longer be read.
 pub fn incomplete_answers(lines: &[Vec<String>], queried: &BTreeMap<String, Option<String>>) -> BTreeMap<String, u64> {
     let matches_query = |fields: &[String]| match queried.get(&fields[1]) {
         Some(Some(person)) => fields[4].is_empty() || canonical_id_number(person) == canonical_id_number(&fields[4]),

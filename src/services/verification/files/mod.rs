@@ -94,12 +94,13 @@ pub struct BatchFileName {
 }
 
 impl BatchFileName {
-    /// Returns the name of a query file, without the extension.
+    /// Returns the name of the hub's request file without its extension: `JLHD_<bank>_<yyyymmdd>_<seq>`.
     pub fn stem(&self) -> String {
         self.stem_in(QUERIES)
     }
 
-    /// Returns the file name without the extension, for the prefix [`QUERIES`] or [`DELIVERIES`].
+    /// Returns the file name `<series>_<bank>_<yyyymmdd>_<seq>`, without an extension. `series` is the prefix [`QUERIES`] or
+    /// [`DELIVERIES`].
     pub fn stem_in(&self, series: &str) -> String {
         format!("{series}_{}_{}_{:04}", self.bank, self.day, self.seq)
     }

@@ -94,7 +94,8 @@ pub fn decode_bom(bytes: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Splits each detail line into fields.
+/// Decodes the detail lines of a bank file (those between header and trailer) into the fields of `layout`. Fails at the first
+/// invalid line, with its line number in the error.
 ///
 /// # Errors
 /// The first unreadable line, with its line number.
@@ -133,7 +134,7 @@ fn lines(bytes: &[u8]) -> Vec<(usize, &[u8])> {
     lines
 }
 
-/// Returns the offset of the second line.
+/// Returns the byte offset just after the first line feed, or the length of `bytes` if there is none.
 fn first_end(bytes: &[u8]) -> usize {
     bytes.iter().position(|byte| *byte == b'\n').map_or(bytes.len(), |at| at + 1)
 }

@@ -95,10 +95,12 @@ impl InboundFile<'_> {
         }
     }
 
-    /// Deletes a bank file whose content was processed before. Returns the numbers of accepted and rejected answers.
+    /// Handles a bank file whose content was processed before, and deletes it. Returns the numbers of answers accepted, and
+    /// rejected as superseded.
     ///
-    /// A repeated file never corrects an answer. The bank may have meant it to undo a correction, so it gets an error each time
-    /// the file is removed. Answers are still applied to queries that have only now become known, for example after a restore.
+    /// The file never replaces a stored answer. The bank may have meant it to undo a correction, so superseded answers get an
+    /// `.ERR` reply each time the file is deleted. Answers to queries that have only now become known, for example after a
+    /// restore, are still stored.
     async fn handle_duplicate(&self, extension: &str) -> Result<(usize, usize), Error> {
         let rows = if extension == "RSP" { self.rows().unwrap_or_default() } else { Vec::new() };
         let answered = self.received().apply_again(&rows).await?;
@@ -113,8 +115,8 @@ impl InboundFile<'_> {
         Ok(self.report_superseded(answered).await)
     }
 
-    /// Retries deleting a processed `.RSP` file, and returns the numbers of accepted and rejected answers. Its answers are not
-    /// evaluated again until the deletion succeeds.
+    /// Retries deleting a processed `.RSP` file, and returns `(0, 0)` if that fails again. After a successful deletion, applies
+    /// its answers again without replacing stored answers. Returns the numbers of answers accepted, and rejected as superseded.
     async fn retry_removal(&self, extension: &str) -> Result<(usize, usize), Error> {
         if !self.remove_file(extension).await? {
             return Ok((0, 0));
@@ -206,9 +208,9 @@ impl InboundFile<'_> {
         Ok(Ok(()))
     }
 
-    /// Handles the bank's `.ERR` reply to a request file. A file damaged in transit is uploaded again, up to `MAX_UPLOADS`
-    /// times. Otherwise the queries that it sent for the first time become refused. The inner error means that the `.ERR` file
-    /// itself is invalid.
+    /// Handles the bank's `.ERR` reply to a request file. A file damaged in transit is scheduled for another upload, up to
+    /// `MAX_UPLOADS` in all. Otherwise the file becomes `REFUSED`, as do its queries that had never been sent before. The inner
+    /// error means that the `.ERR` file itself is invalid.
     async fn handle_err(&self) -> Result<Result<(), Fault>, Error> {
         let is_damaged = match self.is_about_damage() {
             Ok(damaged) => damaged,

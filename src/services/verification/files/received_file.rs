@@ -167,8 +167,9 @@ impl ReceivedFile<'_> {
         Ok(id_numbers)
     }
 
-    /// Returns whether this file may be older than answers that are already stored. Data format 1 did not track files named in
-    /// a different letter case, so the first file with such a name may have been waiting in the folder.
+    /// Returns whether this file may be older than answers that are already stored. That is assumed if its name differs from
+    /// the standard `.RSP` name in letter case, and no other content was seen under that name. Data format 1 did not track such
+    /// files, so it may have been waiting in the folder.
     async fn may_be_old(&self) -> Result<bool, Error> {
         Ok(self.file != format!("{}.RSP", self.name.stem())
             && !files::has_other_content(&self.verifications.store, self.key()).await?)

@@ -66,10 +66,11 @@ pub async fn send(
     Ok(sent)
 }
 
-/// Requeues for the next request file the queries that awaited another API call when their bank switched to file exchange.
+/// Moves a bank's queries that await an API retry into the queue for the next request file. This is needed after the bank
+/// switches from API calls to file exchange.
 ///
-/// They are found by `next_at`, which a call always sets. It is also cleared on queries already in a file, which have it from a
-/// delay or reminder, so that later passes do not read them again.
+/// They are found by their retry time `next_at`, which an API call always sets. Queries already in a file may have it from a
+/// delay or reminder. It is cleared on those too, so that later passes do not read them again.
 async fn migrate_from_calls(verifications: &VerificationStore, bank: &str) -> Result<(), Error> {
     let numbers = queries::scheduled_for_retry(&verifications.store, bank, MAX_QUERIES_PER_FILE).await?;
     if !numbers.is_empty() {

@@ -98,7 +98,8 @@ impl HouseholdAssets {
         self.by_kind.values().copied().chain(other_assets).sum()
     }
 
-    /// Returns one entry for each foreign currency with a non-zero total.
+    /// Returns `{"currency": ..., "total": ...}` for each foreign currency in which the household's total is not zero. Totals
+    /// are not converted to yuan.
     fn foreign_totals(&self) -> Vec<Value> {
         let held = self.foreign.iter().filter(|(_, sum)| !sum.is_zero());
         held.map(|(currency, sum)| json!({ "currency": currency, "total": format!("{sum:.2}") })).collect()
@@ -233,7 +234,8 @@ fn limit(declaration: &Value) -> Option<Decimal> {
     )
 }
 
-/// Parses a user-entered amount such as `1,480.5`. New requests reject `1, 480`, but it must still parse in stored requests.
+/// Parses a JSON string with a user-entered amount in yuan, such as `1,480.5`, or returns `None` if it is invalid. Whitespace
+/// is ignored, because stored requests may contain `1, 480`, although new requests reject it.
 fn amount(value: &Value) -> Option<Decimal> {
     money::yuan(&value.as_str()?.replace(char::is_whitespace, "")).ok()?.parse().ok()
 }

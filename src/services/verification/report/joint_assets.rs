@@ -17,7 +17,8 @@ pub(super) struct MemberAnswer {
 /// The key that identifies an asset within one provider's answers, and the amount that this entry reports.
 type AssetKey = ([String; 3], Decimal);
 
-/// Removes each jointly owned asset from all but one answer. `all` must be grouped by provider.
+/// Keeps each asset that several household members own in only one member's answer, so that it is counted once. Only answers
+/// from the same provider are compared, and they must be adjacent in `all`.
 pub(super) fn dedup_joint_assets(all: &mut [MemberAnswer]) {
     for answers in all.chunk_by_mut(|one, next| one.provider == next.provider) {
         drop_ambiguous_fingerprints(answers);
@@ -29,8 +30,9 @@ pub(super) fn dedup_joint_assets(all: &mut [MemberAnswer]) {
     }
 }
 
-/// Clears the full-number hash (`number_mark`) of every account and item that shares its last four characters with an asset
-/// that has no such hash, because that asset could be any of them.
+/// Clears the full-number hash (`number_mark`) of some accounts and items, so that they are matched by their last four
+/// characters only. This applies when another asset has the same last four characters and no hash, because it could be any of
+/// them.
 fn drop_ambiguous_fingerprints(answers: &mut [MemberAnswer]) {
     let mut numbers = Vec::new();
     for Answer { answers, items, .. } in answers.iter_mut().map(|entry| &mut entry.answer) {
@@ -101,9 +103,11 @@ fn account_key(account: &Account) -> Option<AssetKey> {
     Some(([number, account.account_type.clone(), account.currency.clone()], held))
 }
 
-/// Returns the key that identifies a house or vehicle across household members' answers, or `None` for other items and unusable
-/// numbers. They have no joint flag and their numbers often end alike, so the key includes name and value. Most vehicles are
-/// listed as `小型轿车` without a value, and use their date instead.
+/// Returns the key that identifies a house or vehicle across household members' answers, with a constant weight of 1. Returns
+/// `None` for other items and for masked or filler numbers.
+///
+/// These items have no joint flag and their numbers often end alike, so the key includes name and value. Most vehicles are
+/// listed as `小型轿车` (small car) without a value, so their `since` date replaces it.
 fn property_key(item: &AssetItem) -> Option<AssetKey> {
     let detail = item.value.as_ref().or_else(|| item.since.as_ref().filter(|_| item.kind == "VEHICLE"));
     let key = || {
@@ -121,7 +125,8 @@ fn property_key(item: &AssetItem) -> Option<AssetKey> {
     is_known.then(|| (key(), Decimal::ONE))
 }
 
-/// Returns whether the last four characters look like a licence plate with one or two capital letters. `XX` is a mask.
+/// Returns whether `tail`, the last four characters of a vehicle's number, looks like part of a licence plate: one or two
+/// capital letters, and otherwise digits. Returns false if it contains `XX`, which providers use for masking.
 fn is_plate(tail: &str) -> bool {
     let (capitals, digits) =
         (tail.bytes().filter(u8::is_ascii_uppercase).count(), tail.bytes().filter(u8::is_ascii_digit).count());

@@ -100,7 +100,8 @@ pub(crate) struct ReceivedKey<'a> {
 }
 
 impl ReceivedKey<'_> {
-    /// Returns SQL parameters: the provider, file name and digest as `$1` to `$3`, followed by `others`.
+    /// Returns the SQL parameters that identify this received bank file: its provider, name and content digest as `$1` to `$3`.
+    /// `others` follow from `$4`.
     fn args<const N: usize>(self, others: [Arg; N]) -> Vec<Arg> {
         [self.provider.into(), self.name.into(), self.digest.into()].into_iter().chain(others).collect()
     }
@@ -135,8 +136,8 @@ pub(crate) async fn has_other_content(store: &Store, key: ReceivedKey<'_>) -> Re
     Ok(!store.read(sql, &key.args([])).await?.is_empty())
 }
 
-/// Marks a new file from a bank as being processed, unless it is already known. The marker `ALL_WAITING` is also stored as the
-/// error code, because an empty code means success.
+/// Inserts the row that tracks a new file from a bank, with all its answers marked as not applied yet (`ALL_WAITING`). Does
+/// nothing if the row exists. The same marker is stored as the error code, because an empty code means success.
 pub(crate) async fn mark_started(store: &Store, key: ReceivedKey<'_>) -> Result<(), Error> {
     let sql = "INSERT INTO verification_file_seen (provider, name, digest, fault, waiting, at) VALUES ($1, $2, $3, $4, $4, $5) \
                ON CONFLICT DO NOTHING";

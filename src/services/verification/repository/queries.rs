@@ -349,22 +349,24 @@ pub(crate) async fn requeue_from_files(tx: &mut Tx, provider: &str, files: &[Str
     tx.execute(sql, &[json_keys(files), provider.into(), now.into(), UNSCHEDULED.into()]).await
 }
 
-/// Marks the sent queries of a file as acknowledged.
+/// Changes the provider's asset queries in the request file `file` from `SENT` to `ACKED` (acknowledged by the bank).
 pub(crate) async fn acknowledge_file(store: &Store, provider: &str, file: &str) -> Result<(), Error> {
     let sql =
         "UPDATE verification_query SET state = 'ACKED' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'SENT', FALSE)";
     store.write(sql, &[provider.into(), file.into()]).await.map(drop)
 }
 
-/// Marks the acknowledged queries of a file as only sent, so that the next upload includes them.
+/// Changes the provider's asset queries in the request file `file` from `ACKED` (acknowledged) back to `SENT`, so that the next
+/// upload of the file includes them.
 pub(crate) async fn unacknowledge_file(store: &Store, provider: &str, file: &str) -> Result<(), Error> {
     let sql =
         "UPDATE verification_query SET state = 'SENT' WHERE provider = $1 AND file = $2 AND COALESCE(state = 'ACKED', FALSE)";
     store.write(sql, &[provider.into(), file.into()]).await.map(drop)
 }
 
-/// Marks the open queries of a request file that the bank rejected as `REFUSED` with the error `code`. Queries sent before
-/// count as acknowledged instead. Returns how many queries changed.
+/// Marks the `SENT` and `ACKED` queries of a request file as `REFUSED` with the error `code`, provided that the file itself is
+/// `REFUSED`. A query with more than one send attempt becomes `ACKED` instead, because the bank already has it. Returns how
+/// many queries were updated.
 pub(crate) async fn refuse_file(store: &Store, provider: &str, file: &str, code: Code) -> Result<u64, Error> {
     // Skip a file that has been answered since, because the rejection refers to an earlier, damaged copy. A bank that
     // rejects a reminder already has the query, like an API that returns 409.
@@ -472,7 +474,7 @@ pub(crate) async fn store_repeats(tx: &mut Tx, answers: &[NewAnswer]) -> Result<
     tx.execute(sql, &[rows]).await.map(drop)
 }
 
-/// Clears the error codes of these queries.
+/// Clears the stored error code of each asset query whose query number is in `numbers`.
 pub(crate) async fn clear_faults(tx: &mut Tx, numbers: &[String]) -> Result<(), Error> {
     let sql = "UPDATE verification_query SET fault = '' WHERE query_no IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[json_keys(numbers)]).await.map(drop)
@@ -543,7 +545,8 @@ impl ReportedQuery {
     }
 }
 
-/// Loads a request's queries, ordered by provider, member and appeal round.
+/// Loads all asset queries of a verification request with their encrypted answers, ordered by provider, household member and
+/// appeal round.
 pub(crate) async fn of_request(tx: &mut Tx, request_no: &str) -> Result<Vec<ReportedQuery>, Error> {
     let sql = "SELECT provider, member, state, outcome, answer, fault, turn, as_of FROM verification_query WHERE request_no = $1 ORDER BY provider, member, turn";
     let query = |row: &Row| ReportedQuery {
@@ -590,7 +593,8 @@ pub(crate) async fn counts(store: &Store, request_no: &str) -> Result<Vec<QueryC
     Ok(store.read(sql, &[request_no.into()]).await?.iter().map(count).collect())
 }
 
-/// Returns whether an acknowledged query has neither a file nor a delivery ID.
+/// Returns whether any acknowledged asset query belongs to no request file and lacks a delivery ID. The data format upgrade
+/// uses this to decide whether to search mailboxes for missing delivery IDs.
 pub(crate) async fn any_without_delivery_id(store: &Store) -> Result<bool, Error> {
     // `|| ''` prevents the use of the index on `file`, which contains every query ever sent without a file.
     let sql = "SELECT 1 FROM verification_query WHERE state = 'ACKED' AND (file || '') = '' AND delivery_id = '' LIMIT 1";

@@ -356,8 +356,9 @@ pub(crate) async fn reports(store: &Store, request_no: &str, newest: i64) -> Res
 /// The time span, in milliseconds, within which there are fewer reports than unclosed requests.
 const RECENT_REPORTS_MS: i64 = 14 * clock::DAY_MS;
 
-/// Chooses the SQL that lists requests with a report at or after `since`. One variant starts from recent reports and the
-/// other from unclosed requests. Both return the same rows, and neither scans all closed requests.
+/// Returns the SQL that lists a partner's unclosed verification requests whose newest report was issued at or after `since`. If
+/// `since` is within `RECENT_REPORTS_MS` of `now`, the query starts from the reports, and otherwise from the unclosed requests.
+/// Both variants return the same rows, and neither scans all closed requests.
 fn reported_since_sql(since: i64, now: i64) -> &'static str {
     if since >= now - RECENT_REPORTS_MS {
         // With only a lower bound, PostgreSQL estimates that a third of all reports match.
@@ -618,7 +619,8 @@ pub async fn query_counts_by_provider(store: &Store, from: i64, to: i64) -> Resu
 mod list_tests {
     use super::*;
 
-    /// A page view must not sort the requests of all years.
+    /// Checks that the query for a page of verification requests uses an index, with and without a county filter. Otherwise
+    /// each page view would sort the requests of all years.
     #[tokio::test]
     async fn list_page_is_read_in_index_order() {
         let dir = tempfile::tempdir().unwrap();

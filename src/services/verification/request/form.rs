@@ -132,8 +132,9 @@ impl Request {
             .collect()
     }
 
-    /// Returns whether the deduplicated list `subjects` lacks a requested person whom the authorisation lists as a separate
-    /// household member. Two names under one ID number are then two persons, and not a former name.
+    /// Returns whether deduplication dropped a real household member: a person who is in this request and in the signed
+    /// authorisation, but not in the deduplicated list `subjects`. If the authorisation lists two names under one ID number,
+    /// they are two persons and not a current and a former name.
     pub(super) fn loses_member(&self, stored: &StoredAuthorisation, subjects: &[Subject]) -> bool {
         stored.authorisation.members.iter().any(|signed| {
             let is_among = |list: &[Subject]| list.iter().any(|one| one.is(&signed.name, &signed.id_type, &signed.id_number));

@@ -12,12 +12,13 @@ use db::Error;
 use model::event::id::{digest, unlike_numbers};
 use settings::keys::Keys;
 
-/// Derives an ID from strings with an unkeyed hash, which anyone can recompute.
+/// Derives a deterministic ID from an unkeyed hash of `parts`. Anyone who knows the parts can recompute it.
 pub(crate) fn public_id(parts: &[&str]) -> String {
     unlike_numbers(&digest(parts)[..12])
 }
 
-/// Derives an ID with a hash under a key that is never rotated. The first part names the purpose.
+/// Derives a deterministic ID from a keyed hash of `parts`. The key is never rotated, so the ID stays stable. By convention,
+/// the first part names the purpose of the ID.
 pub(crate) fn keyed_id(keys: &Keys, parts: &[&str]) -> String {
     unlike_numbers(&Mac::new(&keys.derive("verification-numbers")).of(&framed(&[], parts))[..12])
 }
@@ -28,8 +29,8 @@ pub fn query_no(keys: &Keys, request_no: &str, subject: &Subject, provider: &str
     format!("Q-{}", keyed_id(keys, &["query", request_no, &subject.id_type, &subject.id_number, provider]))
 }
 
-/// Returns the string that replaces the provider code in an appeal's query numbers. It includes the reference date, because a
-/// restored database may reuse a round number and answer files carry no date.
+/// Returns `<provider>/<round>/<as_of>`, which replaces the provider code when an appeal's query numbers are derived. It
+/// includes the reference date `as_of`, because a restored database may reuse a round number and answer files carry no date.
 pub(crate) fn appeal_provider_key(provider: &str, round: i64, as_of: &str) -> String {
     format!("{provider}/{round}/{as_of}")
 }

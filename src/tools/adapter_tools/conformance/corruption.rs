@@ -16,7 +16,7 @@ pub(super) enum Corruption {
 }
 
 impl Corruption {
-    /// Returns a description for use in a message.
+    /// Describes this kind of corruption for a conformance message, such as "a date that does not exist".
     pub(super) fn text(self) -> &'static str {
         match self {
             Self::CheckDigit => "an identity number with a wrong check digit",
@@ -28,7 +28,8 @@ impl Corruption {
         }
     }
 
-    /// Returns the corrupted value, or `None` if this corruption does not apply to `good`.
+    /// Returns a corrupted version of the valid field value `good`, such as an ID number with a wrong check digit. Returns
+    /// `None` if `good` is blank, is neither a string nor a number, or has the wrong format for this corruption.
     pub(super) fn apply(self, good: &Value) -> Option<Value> {
         let text = match good {
             Value::String(text) => text.trim().to_owned(),

@@ -110,7 +110,8 @@ fn corrupted_row(row: &Row, path: &FieldPath, corruption: Corruption) -> Option<
     Some(bad)
 }
 
-/// Returns the value at a path, following the first item of each array.
+/// Returns the value at the path `parts` inside `value`, or `None` if there is none. A wildcard segment selects the first array
+/// item or the first object field.
 fn at<'a>(value: &'a mut Value, parts: &[String]) -> Option<&'a mut Value> {
     let Some((part, rest)) = parts.split_first() else { return Some(value) };
     let inner = match value {

@@ -63,7 +63,8 @@ impl DataFlow {
         self.reads.keys().any(|read| read.overlaps(field))
     }
 
-    /// Returns the code lists used to translate a field.
+    /// Returns the names of the code lists with which the mapping script translates the source field `field`, a field nested in
+    /// it, or a field that contains it.
     pub fn lists_of(&self, field: &FieldPath) -> BTreeSet<&str> {
         let overlapping = self.lists.iter().filter(|(path, _)| path.overlaps(field));
         overlapping.flat_map(|(_, lists)| lists.iter().map(String::as_str)).collect()

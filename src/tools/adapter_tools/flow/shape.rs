@@ -22,7 +22,8 @@ pub struct FieldPath {
 }
 
 impl FieldPath {
-    /// Creates the path of a row field.
+    /// Creates the path of a field in a source row's data, as opposed to its `%` metadata. `parts` has one name per nesting
+    /// level.
     pub fn row(parts: Vec<String>) -> Self {
         Self { meta: false, parts }
     }
@@ -34,7 +35,8 @@ impl FieldPath {
         Self { meta: self.meta, parts }
     }
 
-    /// Returns whether the two paths may refer to the same field, or one may contain the other.
+    /// Returns whether the two field paths are equal or one is a prefix of the other. A wildcard segment matches any segment. A
+    /// metadata path never overlaps a path into the row's data.
     pub fn overlaps(&self, other: &Self) -> bool {
         let same = |(a, b): (&String, &String)| a == b || a == ANY || b == ANY;
         self.meta == other.meta && self.parts.iter().zip(&other.parts).all(same)
@@ -45,7 +47,8 @@ impl FieldPath {
         self.parts.len() <= other.parts.len() && self.overlaps(other)
     }
 
-    /// Returns the last segment that is not a wildcard.
+    /// Returns the last segment of this field path that is not a wildcard, such as `NAME` for `MEMBERS[].NAME`, or an empty
+    /// string if there is none.
     pub fn last(&self) -> &str {
         self.parts.iter().rev().find(|part| *part != ANY).map_or("", String::as_str)
     }
@@ -105,7 +108,7 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// Creates the shape of an unchanged source field.
+    /// Creates the shape (static description) of a script value that is an unchanged copy of the source field `path`.
     pub fn source(path: FieldPath) -> Self {
         Self { from: [path.clone()].into(), copy_of: [path].into(), ..Self::default() }
     }
@@ -141,7 +144,8 @@ impl Shape {
         all
     }
 
-    /// Returns the shape of the named field, or of any field if `name` is [`ANY`].
+    /// Returns the shape (static description) of the field `name` of this object value. If `name` is [`ANY`], the result covers
+    /// all its fields.
     pub fn field(&self, name: &str) -> Self {
         let mut shape = self.fields.get(name).map(|member| member.shape.clone()).unwrap_or_default();
         let known = self.fields.contains_key(name);
@@ -207,8 +211,9 @@ impl Shape {
         }
     }
 
-    /// Updates this shape for an assignment of `value` to the nested `path`. An empty path replaces the whole shape. `span` is
-    /// the assignment's byte range in the script.
+    /// Updates this shape (static description of a script value) for an assignment of `value` to the nested `path`. An empty
+    /// path replaces the whole shape, and a wildcard segment may write to any array item. `span` is the assignment's byte range
+    /// in the script.
     pub fn set(&mut self, path: &[String], value: Self, span: &Range<usize>) {
         let Some((first, rest)) = path.split_first() else {
             *self = value;

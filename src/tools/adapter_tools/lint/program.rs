@@ -104,8 +104,8 @@ fn unknown(file: &LintFile, schema: &DatasetSchema, shape: &Shape, pointer: &str
     }
 }
 
-/// Returns whether any field is allowed under this pointer. That is the case if the schema lists no fields there, or may list
-/// only some, as a conditional branch does.
+/// Returns whether the linter accepts any field name under the JSON pointer `pointer`. That is true for an object or array
+/// whose fields the schema does not list, or lists only in part, as in a conditional branch.
 fn allows_any_field(schema: &DatasetSchema, pointer: &str) -> bool {
     let parent = pointer.trim_end_matches("/*");
     schema.structures.iter().all(|structure| structure != parent)
@@ -119,7 +119,9 @@ fn siblings(schema: &DatasetSchema, pointer: &str) -> Vec<String> {
     names.map(str::to_owned).collect()
 }
 
-/// Reports required fields that the script never writes.
+/// Adds to `found` a lint finding for each required top-level field of `schema` that the mapping script never writes to the
+/// output `record`. Fields that the hub fills in are exempt. Reports nothing if the record's fields cannot be determined
+/// statically.
 fn never_written(file: &LintFile, schema: &DatasetSchema, record: &Shape, span: &Range<usize>, found: &mut Vec<Finding>) {
     if record.open || !record.copy_of.is_empty() || record.fields.is_empty() {
         return;

@@ -72,7 +72,8 @@ fn replace_secrets(table: &toml::Table, kind: SourceKind) -> toml::Table {
     table.iter().map(each).collect()
 }
 
-/// Returns a placeholder URL for the source's database type. Defaults to ODBC, which can front any database.
+/// Returns a placeholder database URL of the same type as the adapter's `source`, such as PostgreSQL or MySQL, which the linter
+/// uses instead of the secret URL. Defaults to ODBC, which can front any database.
 fn database(source: &toml::Table) -> &'static str {
     let text = |name: &str| source.get(name).and_then(Toml::as_str).unwrap_or_default();
     match (text("url").split(':').next().unwrap_or_default(), text("dialect")) {
@@ -84,7 +85,8 @@ fn database(source: &toml::Table) -> &'static str {
     }
 }
 
-/// Replaces secrets in nested values, such as service parameters, which are tables in an array.
+/// Returns a copy of a nested TOML value with the secrets in all its tables replaced by placeholders. For example, service
+/// parameters are tables inside an array.
 fn inner(value: &Toml, kind: SourceKind) -> Toml {
     match value {
         Toml::Array(items) => Toml::Array(items.iter().map(|item| inner(item, kind)).collect()),
@@ -208,7 +210,8 @@ pub(super) fn ignore(
     found
 }
 
-/// Returns whether the script reads the field or a part of it, not just the row that contains it.
+/// Returns whether the mapping script reads the source field `path` or a field nested in it. Reading only the enclosing row or
+/// object does not count. Returns false if `analyzed` is `None`.
 fn read_itself(analyzed: Option<&AnalyzedObject<'_>>, path: &FieldPath) -> bool {
     analyzed.is_some_and(|analyzed| analyzed.flow.reads.keys().any(|read| path.covers(read)))
 }

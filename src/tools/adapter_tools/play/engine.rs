@@ -43,7 +43,8 @@ pub(super) fn state(dir: &Path) -> Result<Value, Vec<Fault>> {
     Ok(json!({ "system": spec.slug, "title": spec.name, "objects": objects }))
 }
 
-/// Returns a sample's name and, if it is a text file, its contents.
+/// Returns `{"name": ..., "text": ...}` for a sample file, for the playground page. `text` is the decoded content, or null if
+/// the file is binary, unreadable or larger than `MAX_TEXT` bytes.
 fn sample_json(spec: &AdapterSpec, object: &ObjectSpec, file: &Path) -> Value {
     let name = file.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let small = fs::metadata(file).is_ok_and(|data| data.len() <= MAX_TEXT);

@@ -103,7 +103,8 @@ pub fn routes(dir: &FilePath, registry: SchemaRegistry, port: u16, token: &str) 
         .with_state(play)
 }
 
-/// Accepts only requests from the local page, by checking the host, the origin and the token.
+/// Middleware that responds with 403 unless the request's host and origin are those of the local playground page. Every path
+/// except `/` also requires the token.
 async fn guard(State(play): State<Arc<PlaygroundState>>, request: Request<Body>, next: Next) -> Response {
     let allowed =
         is_local_request(&play, request.headers()) && (request.uri().path() == "/" || has_token(&play, request.headers()));

@@ -58,8 +58,9 @@ pub(super) fn cases(rows: &[Value], draft: &ScriptDraft<'_>) -> [(&'static str, 
     [("first", first), ("blanks", vec![bare]), ("faults", vec![keyless, wrong])]
 }
 
-/// Returns the unmapped ID number, name, phone and amount columns, which synthetic rows fill with a second person's values. If
-/// two columns had the same value, the expected output would not show which was read.
+/// Returns the ID number, name, phone and amount columns that the draft script does not map. Synthetic rows fill them with a
+/// second person's values. If they equalled the mapped columns, the expected output would not show which column the script
+/// read.
 fn others(draft: &ScriptDraft<'_>) -> Vec<columns::Column> {
     use columns::ColumnType;
     let is_taken = |index: usize| draft.key.contains(&index) || draft.pairs.values().any(|pair| pair.column == index);

@@ -21,9 +21,9 @@ pub(super) fn is_plain(column: &Column) -> bool {
     column.path.parts.len() == 1 && PLAIN.split(' ').any(|plain| plain == heading.trim_start_matches('@'))
 }
 
-/// Removes from `ranked` the column matches that would give the record's person someone else's data, such as a spouse's birth
-/// date or an employer's address. If the record's name and ID number are those of the household head, 户主性别 (sex of the head) is
-/// the person's own.
+/// Removes from `ranked` the matches that would fill a personal field from a column about someone else, such as a spouse's
+/// birth date or an employer's address. A column stays if it is about the same person as the matched name and ID number. For
+/// example, 户主性别 (sex of the household head) stays if those are the head's.
 pub(super) fn keep_own(schema: &DatasetSchema, columns: &[Column], ranked: &mut Vec<ColumnMatch>) {
     let Some(slot) = person(schema) else { return };
     let found = best(ranked);

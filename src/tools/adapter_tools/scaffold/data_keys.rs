@@ -30,15 +30,15 @@ pub(crate) fn is_personal(pointer: &str) -> bool {
     has_person(pointer) || pointer.split('/').any(has_number)
 }
 
-/// Returns whether the digits are a timestamp or generated ID that a form uses as a field name. No ID number or bank card
-/// starts this way.
+/// Returns whether `digits`, taken from a field name, looks like a timestamp or a generated ID: it starts with `20`, or has 19
+/// digits and starts with `1`. No ID number or bank card starts this way.
 fn is_serial(digits: &str) -> bool {
     digits.starts_with("20") || (digits.len() == 19 && digits.starts_with('1'))
 }
 
-/// Returns whether the top-level JSON keys of `rows` are personal data and not field names: they contain ID or phone numbers,
-/// or all look like names and vary between rows. Neither of the last two is enough alone, because 金额 (amount) starts like a
-/// name and rows may be of mixed kinds.
+/// Returns whether the top-level JSON keys of `rows` are personal data and not field names. That is true if they contain ID or
+/// phone numbers. It is also true if they all look like personal names and also vary between rows. Both signs are needed,
+/// because 金额 (amount) starts like a name and rows may be of mixed kinds.
 pub(super) fn are_keyed(rows: &[Value]) -> bool {
     let keys = KeyCounts::of(rows.iter());
     keys.have_numbers() || (keys.are_names() && keys.differ())
@@ -87,10 +87,11 @@ pub(crate) fn strip(objects: Vec<&mut Value>) -> bool {
     found
 }
 
-/// Returns the keys that are personal names found in few of the objects.
+/// Returns the keys of the JSON `objects` that are probably personal names and not field names. A key counts if it contains a
+/// recognized name and occurs only once or in at most half of the objects.
 ///
-/// Names in Latin letters and rare surnames are recognized from context. No other object has the key, and either it appears
-/// among recognized names or most objects have a unique key.
+/// Names in Latin letters and rare surnames are not recognized. So a key that occurs only once also counts if most objects have
+/// such a key, or if it is not ASCII and other keys are recognized names.
 fn data_among(objects: &[&mut Value]) -> BTreeSet<String> {
     let keys = KeyCounts::of(objects.iter().map(|object| &**object));
     let is_unique = |name: &String| keys.objects > 1 && keys.counts.get(name) == Some(&1);
@@ -143,7 +144,8 @@ impl KeyCounts {
         self.objects > 0 && self.counts.keys().all(|name| is_person(name))
     }
 
-    /// Returns whether no key appears in more than half of the objects.
+    /// Returns whether the counted JSON objects have mostly different keys: no key appears in more than half of them. Returns
+    /// false if there are no objects.
     fn differ(&self) -> bool {
         self.objects > 0 && self.counts.values().all(|count| count * 2 <= self.objects)
     }

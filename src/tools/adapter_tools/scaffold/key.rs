@@ -37,8 +37,8 @@ pub(super) fn choose_key(part: &mut SampleTable<'_>) {
     }
 }
 
-/// Returns whether two rows have the same key. Rows without a key are ignored, since they are rejected and affect no other
-/// row.
+/// Returns whether any two rows of the sample table have the same trimmed values in its key columns. Rows with a blank key
+/// column are ignored, since they are rejected and affect no other row.
 fn is_shared(part: &SampleTable<'_>) -> bool {
     let cell = |row, index: &usize| render::cell(row, &part.columns[*index].path).trim().to_owned();
     let of = |row| part.key.iter().map(|index| cell(row, index)).collect::<Vec<_>>();

@@ -40,7 +40,8 @@ impl<'a> ScriptDraft<'a> {
         Self { slug, schema, columns, pairs: propose::pairs(schema, columns), key: part.key.clone(), has_marks, is_csv }
     }
 
-    /// Returns the columns that no field or key uses.
+    /// Returns the sample columns that the draft mapping script never refers to, either for an output field or for the record
+    /// key.
     pub(super) fn unused(&self) -> Vec<&Column> {
         let text = self.text();
         self.columns.iter().filter(|column| !mentions(&text, &path(column))).collect()
@@ -131,7 +132,8 @@ impl<'a> ScriptDraft<'a> {
         }
     }
 
-    /// Returns whether a column has at least as many values as every other column.
+    /// Returns whether `column` is filled in at least as many sample rows as any other column. Columns inside arrays are not
+    /// compared.
     fn is_full(&self, column: &Column) -> bool {
         is_full(self.columns, column)
     }
@@ -237,7 +239,8 @@ fn are_whole(column: &Column) -> bool {
     column.values.iter().all(|value| value.strip_suffix(".0").unwrap_or(value).bytes().all(|byte| byte.is_ascii_digit()))
 }
 
-/// Returns whether a column has at least as many values as every other column.
+/// Returns whether `column` is filled in at least as many sample rows as any of `columns`. Columns inside arrays are not
+/// compared.
 fn is_full(columns: &[Column], column: &Column) -> bool {
     let filled = |column: &Column| column.values.len() + column.zeros;
     columns.iter().filter(|other| is_outside_arrays(other)).all(|other| filled(other) <= filled(column))
@@ -269,7 +272,8 @@ fn is_update(column: &Column) -> bool {
     matches!(column.kind, ColumnType::Time | ColumnType::Date) && column.hints(UPDATED) && is_outside_arrays(column)
 }
 
-/// Returns whether a script contains a path as a complete token.
+/// Returns whether the script `text` refers to the field `path`. The path must follow a space or `(`, and must not be the start
+/// of a longer name, so `.ID` does not match `.ID_TYPE`.
 fn mentions(text: &str, path: &str) -> bool {
     let ends = |rest: &str| !rest.starts_with(|c: char| c.is_alphanumeric() || c == '_');
     text.match_indices(path).any(|(at, _)| text[..at].ends_with(['(', ' ']) && text.get(at + path.len()..).is_some_and(ends))

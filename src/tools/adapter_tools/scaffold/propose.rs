@@ -37,7 +37,8 @@ impl ColumnMatch {
     }
 }
 
-/// Returns the dataset that best matches the columns.
+/// Returns the schema of the dataset whose fields best match the sample columns, or `None` if adapters may write no dataset. If
+/// the best match is `person` but the columns indicate a payment, returns `assistance-payment` instead.
 pub fn dataset<'a>(registry: &'a SchemaRegistry, columns: &[Column]) -> Option<&'a DatasetSchema> {
     let best = registry
         .newest()
@@ -63,7 +64,7 @@ fn dataset_score(schema: &DatasetSchema, columns: &[Column]) -> i32 {
     found - MISSING * i32::try_from(lacking.count()).unwrap_or(i32::MAX / 8)
 }
 
-/// Returns the top-level fields of a record that an adapter writes.
+/// Returns the top-level fields of `schema`, except the fields that the hub fills in itself.
 pub fn top(schema: &DatasetSchema) -> impl Iterator<Item = &Field> {
     schema.fields.iter().filter(|field| field.pointer.matches('/').count() == 1 && field.filled_by.is_none())
 }
@@ -107,7 +108,9 @@ pub fn pairs(schema: &DatasetSchema, columns: &[Column]) -> BTreeMap<String, Col
     found
 }
 
-/// Returns a sort key that puts better matches first.
+/// Returns a sort key that puts the better column for a field first. The higher score wins. Next, a column is preferred if it
+/// and the field agree on being about household registration (hukou). A preferred heading, such as 实发金额 (amount paid), breaks
+/// the remaining ties.
 fn rank(pair: &ColumnMatch, columns: &[Column]) -> (i32, bool, bool) {
     let column = &columns[pair.column];
     // With two divisions, one is where the person is registered and the other is where they live.
@@ -120,8 +123,9 @@ fn heading_breaks_tie(pair: &ColumnMatch, column: &Column) -> bool {
     column_subject::is_plain(column) || pair.pointer == "/amount" && column.hints(NET)
 }
 
-/// Returns whether the column of `other` fits the field as well as that of `chosen`, so that the choice rested only on column
-/// order or, for amounts, on a word in the heading.
+/// Returns whether the column of `other` is an equally plausible source for the field as the column of `chosen`. That is true
+/// if both have the same rank. It is also true if both are amounts and `chosen` has no preferred heading, such as 实发金额 (amount
+/// paid).
 fn is_rival(other: &ColumnMatch, chosen: &ColumnMatch, columns: &[Column]) -> bool {
     let are_amounts = [other, chosen].iter().all(|pair| columns[pair.column].kind == ColumnType::Money);
     rank(other, columns) == rank(chosen, columns) || are_amounts && !heading_breaks_tie(chosen, &columns[chosen.column])
@@ -140,7 +144,8 @@ pub(super) fn best(ranked: &[ColumnMatch]) -> BTreeMap<String, ColumnMatch> {
     found
 }
 
-/// Marks columns matched to a code field as code columns, whatever their names, so that synthetic rows keep their values.
+/// Sets the type of each column that matches a code field of `schema` to that field's code list, whatever the column's name.
+/// Synthetic rows then keep the column's real values, which are valid codes.
 pub fn assign_code_lists(schema: &DatasetSchema, columns: &mut [Column]) {
     for pair in pairs(schema, columns).into_values() {
         let field = schema.fields.iter().find(|field| field.pointer == pair.pointer);

@@ -88,7 +88,8 @@ pub(super) fn row(real: &Value, columns: &[Column], person: &SyntheticPerson) ->
     invented
 }
 
-/// Calls `change` for every value at a path.
+/// Calls `change` on every value at the path `parts` inside `value`. A wildcard segment visits every array item. Does nothing
+/// where the path does not exist.
 pub(super) fn replace(value: &mut Value, parts: &[String], change: &mut dyn FnMut(&mut Value)) {
     match (parts.split_first(), value) {
         (None, value) => change(value),
@@ -143,8 +144,8 @@ fn text_of(real: &str, column: &Column, person: &SyntheticPerson) -> String {
     }
 }
 
-/// Returns whether a number contains anything besides digits, units and punctuation. Full-width digits count, because they
-/// would not be replaced.
+/// Returns whether `figure`, a number or date from a sample, contains letters or words other than the units 年月日时分秒元 and `T` or
+/// `Z`. Full-width digits count as words, because the synthetic row would not replace them.
 fn has_words(figure: &str) -> bool {
     figure.chars().any(|c| c.is_alphanumeric() && !c.is_ascii_digit() && !"年月日时分秒元TZ".contains(c))
 }
@@ -161,13 +162,15 @@ fn sex_like(real: &str, column: &Column, person: &SyntheticPerson) -> String {
     column.values.iter().find(|value| of(value) == Some(true)).cloned().unwrap_or_else(|| real.to_owned())
 }
 
-/// Truncates a division code to county level and pads it with zeros to the same length.
+/// Returns the division code `real` with every digit after the six-digit county code set to zero. If the county code is not
+/// valid, `220104` replaces it.
 fn county(real: &str) -> String {
     let six = real.get(..6).filter(|six| division::normalise(six).is_ok()).unwrap_or("220104");
     format!("{six}{}", "0".repeat(real.len().saturating_sub(6)))
 }
 
-/// Formats `day` like `real`, one digit group at a time.
+/// Formats `day` in the layout of the sample value `real`, keeping its separators. For example, `2016/3/5` gives `yyyy/mm/dd`.
+/// Any time of day becomes 09:30:00. A five-digit `real` gives a spreadsheet serial date.
 fn like_date(real: &str, day: Date) -> String {
     if real.len() == 5 && real.bytes().all(|byte| byte.is_ascii_digit()) {
         // This is a spreadsheet serial date.

@@ -125,8 +125,9 @@ pub(super) fn part<'a>(
     Ok(SampleTable { object, form, rows, columns, schema, key, to_do })
 }
 
-/// Returns whether some persons in the sample have no value in the column that the draft script uses for `occurred_at`. The
-/// read time is no substitute, because it would override the date that the row gets later.
+/// Returns whether some persons in the sample have no value in the date column that the draft script uses for `occurred_at`.
+/// The time at which the hub reads the row cannot stand in, because it would be newer than the real date that the source fills
+/// in later.
 fn has_undated(all: &[columns::Column]) -> bool {
     // Count ID numbers, because unlike other columns they are empty in a totals row.
     let numbers = all.iter().filter(|column| column.kind == columns::ColumnType::Identity && program::is_outside_arrays(column));

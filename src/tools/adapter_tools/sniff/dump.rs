@@ -55,7 +55,8 @@ fn pieces(text: &str, delimiter: u8) -> impl Iterator<Item = &str> {
     text.split([char::from(delimiter), '\n']).map(str::trim)
 }
 
-/// Returns whether a field has a quote that a quoting writer would never produce, as in `"五保"户`.
+/// Returns whether a delimited field starts with a quote and has another unescaped quote before its end, as in `"五保"户`. A
+/// program that quotes its fields would never write that.
 fn has_stray_quote(piece: &str) -> bool {
     let inside = piece.strip_prefix('"').filter(|inside| !inside.starts_with('"'));
     inside.is_some_and(|inside| inside.replace("\"\"", "").trim_end_matches('"').contains('"'))

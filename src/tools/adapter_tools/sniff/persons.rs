@@ -16,7 +16,8 @@ const FIRST_WORDS: &str = "高龄 常住 常用 金融 金额 余额 万元 康�
 /// The uppercase endings of headings for a column of names, as in 申请人, 户主 and 救助对象.
 const CAPTIONS: [&str; 10] = ["人", "主", "者", "员", "对象", "儿童", "名字", "XM", "NAME", "XINGMING"];
 
-/// Returns whether a string looks like a personal name and not an ordinary word.
+/// Returns whether a string looks like a Chinese personal name. Ordinary words that merely start with a surname character are
+/// excluded by lists of common first words and last characters.
 pub fn is_person(text: &str) -> bool {
     let is_word =
         || text.chars().count() != 3 && !text.contains('·') && FIRST_WORDS.split(' ').any(|word| text.starts_with(word));
@@ -28,8 +29,9 @@ pub fn has_person(text: &str) -> bool {
     text.split(|c: char| !is_ideograph(c) && c != '·').any(is_person)
 }
 
-/// Returns whether a table has one column per person, so that names are in its header and in no column. Headings such as 白面
-/// and 毛毯 only look like names.
+/// Returns whether a table has one column per person, so that its header is personal data. At least three headings, and more
+/// than half of all headings, must look like names. No column may hold names as values, because goods such as 白面 (flour) and 毛毯
+/// (blanket) also look like names.
 pub(super) fn has_column_per_person(header: &[String], rows: &[Value]) -> bool {
     let names: Vec<_> = header.iter().map(|name| nfkc(name)).collect();
     let named = names.iter().filter(|name| is_person(name) && !name.ends_with(['镇', '乡', '村', '屯', '街', '道'])).count();
@@ -37,10 +39,11 @@ pub(super) fn has_column_per_person(header: &[String], rows: &[Value]) -> bool {
     named > 2 && named * 2 > names.len() && !names.iter().any(|name| has_names(name))
 }
 
-/// Returns the leading `rows` above the first row that has a person's data.
+/// Returns the leading `rows` up to the first row that has a person's data, such as an ID number or a sex.
 ///
-/// The header search stops there. Otherwise a later row with only words could be taken for the header, so its values would be
-/// printed and the rows above it skipped. A 女 (female) above a number or next to a 男 (male) is the heading of a count column.
+/// The header is searched for only in these rows. Otherwise a data row with only words could be taken for the header, so its
+/// values would be printed and the rows above it skipped. A 女 (female) above a number or next to a 男 (male) is a column heading
+/// and not a person's data.
 pub(super) fn rows_before_persons(rows: &[Vec<String>]) -> &[Vec<String>] {
     let is_word = |cell: &String| cell.chars().any(is_ideograph);
     let describes_person = |row: usize| {

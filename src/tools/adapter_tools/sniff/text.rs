@@ -41,7 +41,8 @@ fn utf16_encoding(bytes: &[u8]) -> Option<&'static Encoding> {
     detect_utf16(bytes).or_else(|| (latin > 3 && latin * 3 > pairs().count()).then_some(UTF_16LE))
 }
 
-/// Returns whether the text has a four-byte character, which GBK does not support.
+/// Returns whether `bytes`, read as GB18030, contains a four-byte character. GBK has no such characters, so this tells the two
+/// encodings apart.
 fn four_bytes(bytes: &[u8]) -> bool {
     let mut at = 0;
     while at < bytes.len() {
@@ -100,7 +101,8 @@ impl Table {
         (width > 1 && alike * 2 > all).then(|| Self { delimiter, dialect, width, score: alike * (width - 1), records })
     }
 
-    /// Reads the text as a one-column table, if the column has a name and the lines are not fixed-width records.
+    /// Reads `text` as a table with a single column. Returns `None` if it has fewer than two lines, its first line (the
+    /// heading) contains a space, or its lines look like fixed-width records.
     fn of_one_column(bytes: &[u8], text: &str) -> Option<Self> {
         let records: Vec<Vec<String>> = text.lines().map(|line| vec![line.trim().to_owned()]).take(MAX_LINES).collect();
         let named = records.len() > 1 && !records[0][0].contains(' ') && line_length(bytes).is_none();

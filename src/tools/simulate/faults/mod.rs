@@ -23,7 +23,7 @@ pub enum ExpectedOutcome {
 }
 
 impl ExpectedOutcome {
-    /// Returns the name used in `truth/faults.csv`.
+    /// Returns this expected outcome's name in the ground truth file `truth/faults.csv`, such as `rejected` or `fixed`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Rejected => "rejected",

@@ -47,8 +47,8 @@ impl RecordedPerson {
         Self { name: names::in_gbk(&who.name), number: who.number.clone(), kind: None, other_name: false }
     }
 
-    /// Adjusts the expected outcome for a system whose rows do not need the ID number: a wrong number is dropped instead of
-    /// rejected.
+    /// Changes a planted wrong check digit to the defect `NumberLeftOut`, for source systems in which the ID number is
+    /// optional. The hub is then expected to accept the row without the number, instead of rejecting the row.
     pub fn number_optional(mut self) -> Self {
         if self.kind == Some(DefectKind::WrongCheckDigit) {
             self.kind = Some(DefectKind::NumberLeftOut);
@@ -56,7 +56,7 @@ impl RecordedPerson {
         self
     }
 
-    /// Returns whether the ID number alone would get the row rejected.
+    /// Returns whether the defect planted in this person's ID number should make the hub reject the row.
     pub fn is_rejected(&self) -> bool {
         self.kind.is_some_and(|kind| kind.outcome() == ExpectedOutcome::Rejected)
     }

@@ -39,7 +39,8 @@ pub enum BankProtocol {
 }
 
 impl BankProtocol {
-    /// Maps a transport name from the bank list to a protocol. Defaults to JSON.
+    /// Returns the mock bank protocol for a transport name from the bank code list: XML for `xml_https`, CSV files for
+    /// `sftp_csv`, fixed-width files for `sftp_fixed`, and JSON for any other name.
     pub fn of(transport: &str) -> Self {
         match transport {
             "xml_https" => Self::Xml,
@@ -58,7 +59,7 @@ pub struct BankSpec {
     pub transport: String,
 }
 
-/// Lists all banks in the embedded bank list.
+/// Returns the code and the simulated query transport of every bank in the embedded code list `bank_codes`.
 pub fn banks() -> Vec<BankSpec> {
     let simulated = |bank: &Entry| {
         let transport = bank.more.get("query_transport_for_demo").cloned().unwrap_or_default();
@@ -130,7 +131,8 @@ impl Bank {
         writeln!(self.query_log.lock().unwrap_or_else(PoisonError::into_inner), "{query}")
     }
 
-    /// Finds a received query by its number in the log.
+    /// Returns the first asset query with the query number `number` in this simulated bank's log of received queries. Returns
+    /// `None` if there is none or the log cannot be read.
     pub fn find_logged_query(&self, number: &serde_json::Value) -> Option<serde_json::Value> {
         let text = std::fs::read_to_string(&self.file).ok()?;
         text.lines()

@@ -24,7 +24,8 @@ struct RowLocation {
 }
 
 impl RowIndex {
-    /// Indexes the rows of a file, each given as its time and byte range.
+    /// Adds the rows of the file at `path` to the index. Each row is given as its modification time and its byte range in the
+    /// file.
     pub(super) fn add(&mut self, path: &Path, rows: impl IntoIterator<Item = (i64, Range<usize>)>) {
         let file = self.files.len();
         self.files.push(path.to_owned());

@@ -86,7 +86,8 @@ async fn answer(State(service): State<Arc<Service>>, request: String) -> Respons
     ([(header::CONTENT_TYPE, "text/xml; charset=utf-8")], text).into_response()
 }
 
-/// Returns the text of an element, ignoring its namespace prefix.
+/// Returns the text of the first XML element called `name`, with any namespace prefix, or `None` if there is none. It is a
+/// plain string search, and does not unescape the text.
 fn between<'a>(text: &'a str, name: &str) -> Option<&'a str> {
     let start = text.find(&format!("{name}>"))? + name.len() + 1;
     text[start..].split('<').next()

@@ -186,8 +186,8 @@ impl SimulatedSystem for DisasterReport {
     }
 }
 
-/// Returns a flood report's figures by indicator code, for when `share` percent of the final damage is known. They pass the
-/// consistency checks D1 to D6, so parts never exceed their whole.
+/// Returns a flood report's figures, such as persons affected and crop damage, by indicator code. They are scaled to `share`
+/// percent of the flood's final damage. They pass the consistency checks D1 to D6, so parts never exceed their whole.
 fn indicators(flood: &Flood<'_>, share: u64) -> Map<String, Value> {
     let affected = flood.affected * share / 100;
     let relocated = affected / 6;

@@ -211,8 +211,8 @@ fn wedding(man: &Person, woman: &Person, today: Date, random: &mut Random) -> Op
     (day < days_before(today, 120)).then_some(day)
 }
 
-/// Returns the date on which a registration made on `day` was entered into the system. The system started in 2006, and older
-/// records were typed in during its first years.
+/// Returns the date on which a marriage registration made on `day` was entered into the simulated system. From 2006, when the
+/// system started, that is `day` itself. Older registrations get a weekday about a year after the same date in 2006.
 fn entered(day: Date) -> Date {
     let years = 2006 - day.year();
     if years <= 0 { day } else { skip_weekend(days_before(day, -(i64::from(years) + 1) * 366)) }

@@ -137,7 +137,8 @@ impl SimulatedSystem for ReliefDonation {
     }
 }
 
-/// Generates one to three lines of donated goods, and their value in yuan.
+/// Generates one to three kinds of donated goods. Returns their description, with one `<name>*<count> <unit>` per line, and
+/// their total value in whole yuan.
 fn goods(random: &mut Random) -> (String, String) {
     let first = random.index(GOODS.len());
     let mut lines = Vec::new();

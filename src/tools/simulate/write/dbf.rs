@@ -38,7 +38,7 @@ pub struct Table {
 }
 
 impl Table {
-    /// Creates an empty table.
+    /// Creates an in-memory DBF table with the columns `fields` and no records.
     pub fn new(fields: &'static [Field]) -> Self {
         Self { fields, records: 0, body: Vec::new() }
     }
@@ -115,7 +115,8 @@ impl Memos {
     const BLOCK: usize = 64;
     const HEADER: usize = 512;
 
-    /// Adds a memo and returns its block number for the `M` field.
+    /// Appends `text` in GBK to the DBF memo file, and returns its block number. The DBF record stores that number in its memo
+    /// (`M`) field.
     pub fn push(&mut self, text: &str) -> String {
         let block = (Self::HEADER + self.body.len()) / Self::BLOCK;
         let (bytes, _, _) = GBK.encode(text);

@@ -34,7 +34,8 @@ pub struct Dump {
 }
 
 impl Dump {
-    /// Creates the dump file and writes its `CREATE TABLE` statements.
+    /// Creates an SQL dump file at `path` in `dialect`, and writes a `CREATE TABLE` statement for each of `tables`. Each
+    /// table's first column is its primary key.
     ///
     /// # Errors
     /// The file cannot be created.

@@ -29,7 +29,8 @@ impl Record {
         Self::default().text(&kind.to_string(), 1)
     }
 
-    /// Appends text, left-aligned, space-padded and truncated by bytes. See [`cuts_character`].
+    /// Appends `value` in GBK as a left-aligned field of exactly `width` bytes, padded with spaces. Longer text is truncated,
+    /// possibly in the middle of a character. See [`cuts_character`].
     pub fn text(mut self, value: &str, width: usize) -> Self {
         let (bytes, _, _) = GBK.encode(value);
         let end = self.bytes.len() + width;
@@ -105,7 +106,8 @@ impl BatchFile {
         Ok(self.details + 1)
     }
 
-    /// Flushes the buffer and writes the header over its placeholder.
+    /// Completes the payroll or bank return file: writes the buffered records, then overwrites the placeholder in the first
+    /// line with `header`.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -158,7 +160,7 @@ impl PlainFile {
         Ok(self.lines)
     }
 
-    /// Flushes the buffer.
+    /// Completes the fixed-width file by appending the records that are still buffered.
     ///
     /// # Errors
     /// The file cannot be written.

@@ -30,7 +30,7 @@ pub enum Trailer {
 }
 
 impl TrailerFile {
-    /// Creates the file and writes the header line.
+    /// Creates a GB 18030 text file at `path` whose fields are separated by `delimiter`, and writes `header` as its first line.
     ///
     /// # Errors
     /// The file cannot be written.
@@ -57,7 +57,8 @@ impl TrailerFile {
         Ok(self.rows + 1)
     }
 
-    /// Writes the trailer and flushes the file.
+    /// Writes the last line, `EOF,<row count>,<MD5 digest>`, and flushes the file. `trailer` can make the count or the digest
+    /// deliberately wrong.
     ///
     /// # Errors
     /// The file cannot be written.

@@ -35,7 +35,7 @@ impl LineWriter {
         Ok(Self { gbk: true, ..Self::create(folder, name)? })
     }
 
-    /// Adds a line and returns its 1-based number.
+    /// Writes `body` as one line of the file, and returns its 1-based line number.
     ///
     /// # Errors
     /// The file cannot be written.

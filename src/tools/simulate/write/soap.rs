@@ -24,13 +24,14 @@ pub struct SoapPageWriter {
 }
 
 impl SoapPageWriter {
-    /// Starts writing an operation's pages into a folder.
+    /// Creates a writer for the paged SOAP responses of `operation`. Each page becomes a file in `folder`, named like
+    /// `<operation>.00001.xml`.
     pub fn new(folder: &Path, operation: &'static str) -> Self {
         let folder = folder.to_owned();
         Self { folder, operation, records: String::new(), count: 0, total: 0, files: Vec::new() }
     }
 
-    /// Returns the file name of the current page.
+    /// Returns the file name of the SOAP response page that is being filled, such as `<operation>.00001.xml`.
     pub fn file(&self) -> String {
         format!("{}.{:05}.xml", self.operation, self.files.len() + 1)
     }
@@ -54,7 +55,8 @@ impl SoapPageWriter {
         Ok(row)
     }
 
-    /// Writes the last page, and fills in the total on all pages.
+    /// Writes the last SOAP response page, then rewrites every page file to fill in the total row count. An operation without
+    /// rows gets one empty page.
     ///
     /// # Errors
     /// A page cannot be written.

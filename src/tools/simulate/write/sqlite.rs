@@ -31,12 +31,12 @@ pub struct Buffer {
 }
 
 impl Buffer {
-    /// Creates a buffer. `insert` is the SQL statement up to `VALUES`.
+    /// Creates an empty buffer for rows to insert into one SQLite table. `insert` is the `INSERT` statement up to `VALUES`.
     pub fn new(insert: impl Into<String>) -> Self {
         Self { insert: insert.into(), rows: Vec::new() }
     }
 
-    /// Adds a row.
+    /// Buffers a row in memory for a later insert into the SQLite table.
     pub fn push(&mut self, row: Vec<Cell>) {
         self.rows.push(row);
     }
@@ -54,8 +54,8 @@ pub struct Database {
 }
 
 impl Database {
-    /// Creates the file and its tables. Journal and sync are off, because a half-written export is discarded and not
-    /// recovered.
+    /// Creates the SQLite database at `path`, and runs the `CREATE TABLE` statements in `tables`. Journal and sync are off,
+    /// because a half-written export is discarded and not recovered.
     ///
     /// # Errors
     /// The database cannot be created.

@@ -83,8 +83,9 @@ fn sqlite_statements(table: &Table) -> Vec<String> {
     statements
 }
 
-/// Maps a column type to SQLite. Amounts and times become text, because SQLite would turn `1110.0000` into 1110. Counters
-/// stay numeric, because they are compared.
+/// Returns the SQLite type for the source database's column type `kind`: `INTEGER` for integers and `rowversion`, which are
+/// compared as numbers, `REAL` for `float`, and otherwise `TEXT`. Amounts and times become text, because SQLite would turn
+/// `1110.0000` into 1110.
 fn sqlite_type(kind: &str) -> &'static str {
     let kind = kind.to_ascii_lowercase();
     match kind {

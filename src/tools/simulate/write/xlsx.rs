@@ -44,7 +44,7 @@ impl Sheet {
         Self { name: name.to_owned(), titles: texts(titles), columns: texts(columns), ..Self::default() }
     }
 
-    /// Adds a row and returns its Excel row number.
+    /// Adds a data row to the sheet, and returns its 1-based Excel row number, counting the title and header rows above it.
     pub fn push(&mut self, row: Vec<Cell>) -> u64 {
         self.rows.push(row);
         (self.titles.len() + 1 + self.rows.len()) as u64

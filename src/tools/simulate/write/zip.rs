@@ -18,7 +18,7 @@ pub struct Archive {
 impl Archive {
     const STAMP: [u8; 4] = [0x00, 0x48, 0xe3, 0x4a];
 
-    /// Compresses and adds a member.
+    /// Compresses `bytes` and adds them to the zip archive as the file `name`. The name is encoded in GBK.
     ///
     /// # Errors
     /// The member is larger than 4 GiB, or compression failed.

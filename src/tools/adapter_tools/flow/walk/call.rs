@@ -33,8 +33,9 @@ impl Walker {
         result(&name, &arguments)
     }
 
-    /// Adds to the analysis which source fields a call of the function `name` receives and reads and, for `code`, which code
-    /// list translates them.
+    /// Records in the data flow analysis which source fields are passed to the VRL function `name`. They also count as read,
+    /// unless the function only inspects them or passes them on. For the function `code`, it also records the code list that
+    /// translates them.
     fn note_call(&mut self, name: &str, arguments: &[Argument], span: &Range<usize>) {
         let list = (name == "code").then(|| argument(arguments, "list", 0)).flatten();
         if let Some((_, list, list_span)) = list {
@@ -104,7 +105,7 @@ impl Walker {
 
 type Argument = (Option<String>, Shape, Range<usize>);
 
-/// Finds an argument by name or by position.
+/// Returns the argument of a VRL call that is passed with the keyword `name`, or else the argument at index `position`.
 fn argument<'a>(arguments: &'a [Argument], name: &str, position: usize) -> Option<&'a Argument> {
     arguments.iter().find(|(keyword, ..)| keyword.as_deref() == Some(name)).or_else(|| arguments.get(position))
 }

@@ -87,7 +87,8 @@ impl Walker {
         }
     }
 
-    /// Returns the shape of an expression's value, and marks the source fields that the value copies as read by the script.
+    /// Analyzes a VRL expression and returns the shape (static description) of its value. Source fields that the value copies
+    /// are marked as read by the script.
     fn used(&mut self, expr: Node<Expr>) -> Shape {
         let span = range(&expr);
         let shape = self.expr(expr);
@@ -182,8 +183,8 @@ impl Walker {
         shape
     }
 
-    /// If `shape` is a constant, adds the source fields of the enclosing `if` conditions to its `chosen_by`, since they decide
-    /// which constant is used.
+    /// If `shape` describes a constant, records that the source fields in the enclosing `if` conditions choose it
+    /// (`chosen_by`). For example, in `if .SEX == "1" { "male" }`, the field `.SEX` chooses `"male"`.
     fn attribute_to_conditions(&self, shape: &mut Shape) {
         if shape.from.is_empty() && shape.fields.is_empty() && shape.items.is_empty() {
             shape.chosen_by.extend(self.control.iter().flatten().cloned());

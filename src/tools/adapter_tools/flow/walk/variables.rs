@@ -13,7 +13,8 @@ impl Walker {
         self.variables.get(name).cloned().unwrap_or_default()
     }
 
-    /// Merges in the variables from another branch, so that each may have either value.
+    /// Merges the script variables of another branch, such as an `else`, into the current variables. Each variable is then
+    /// described as having the value from either branch.
     pub(super) fn merge(&mut self, other: Variables) {
         for (name, shape) in other {
             match self.variables.get_mut(&name) {

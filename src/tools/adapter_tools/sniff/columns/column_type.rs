@@ -33,7 +33,8 @@ pub enum ColumnType {
 }
 
 impl ColumnType {
-    /// Describes the type for a script comment.
+    /// Describes this column type in words for a comment in a draft mapping script, such as "mobile numbers" or "amounts in
+    /// yuan".
     pub fn text(&self) -> String {
         match self {
             Self::Identity => "identity numbers".into(),
@@ -158,13 +159,15 @@ fn division_like(value: &str) -> bool {
     has_form && division::normalise(value).is_ok() && !division::is_unlisted(value)
 }
 
-/// Returns whether a value has the format of an ID number, ignoring its check character.
+/// Returns whether a value looks like a resident ID number: 15 or 18 digits, of which the last may be `X`. Spaces and a leading
+/// apostrophe are ignored, and the check character is not verified.
 fn identity_like(value: &str) -> bool {
     let value = text::compact_upper(text::without_apostrophe(value), 18);
     matches!(value.len(), 15 | 18) && value.strip_suffix('X').unwrap_or(&value).bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// Returns whether a string looks like a personal name.
+/// Returns whether a string looks like a personal name: two to four Chinese characters that start with a known surname, or any
+/// text with a middle dot (`·`).
 pub fn is_name(value: &str) -> bool {
     let length = value.chars().count();
     let first = value.chars().next().is_some_and(|first| text::SURNAMES.contains(first));

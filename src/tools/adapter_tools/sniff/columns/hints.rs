@@ -64,8 +64,9 @@ impl Column {
         if name.is_ascii() { name.to_owned() } else { name.replace(char::is_whitespace, "") }
     }
 
-    /// Returns whether the name means the last change of the whole row, as `last_update_time` does. `pwd_update_time` is
-    /// about one field, and 变更日期 about a real-life event.
+    /// Returns whether the column's name says that it holds the time of the whole row's last change, as `last_update_time`
+    /// does. Returns false for `pwd_update_time`, which is about one field, and for 变更日期 (date of change), which is about a
+    /// real-life event.
     pub fn is_last_change(&self) -> bool {
         let name = self.heading().to_uppercase().replace('_', "");
         let name =
@@ -84,8 +85,9 @@ impl Column {
             || hint_set.1.iter().any(|hint| name.ends_with(hint))
     }
 
-    /// Returns `unix` or `unix_ms` if the column holds Unix timestamps. Only the name distinguishes them from a user ID in a
-    /// column such as `updateBy`.
+    /// Returns `unix` if the column holds Unix timestamps in seconds, `unix_ms` for milliseconds, and otherwise `None`. The
+    /// column's name must also suggest a time or birth date, because a user ID in a column such as `updateBy` can look the
+    /// same.
     pub fn epoch(&self) -> Option<&'static str> {
         let have = |fits: &dyn Fn(&str) -> bool| {
             !self.values.is_empty()
@@ -109,13 +111,14 @@ impl Column {
         self.hints(LINE) || self.hints(PERHAPS_LINE) && self.counts()
     }
 
-    /// Returns whether both the name and the values indicate a line number. Neither is enough alone: `BED_NO` may also be 1,
-    /// 2, 3, and 开户行号 is a bank number.
+    /// Returns whether the column is certainly a line number: it is named like one, and its values are 1, 2, 3 and so on.
+    /// Neither is enough alone. `BED_NO` may also be 1, 2, 3, and 开户行号 ends like "line number" but is a bank number.
     pub fn surely_counts_lines(&self) -> bool {
         self.hints(LINE) && !self.values.is_empty() && self.counts()
     }
 
-    /// Returns whether the column may be a line number. An office's 编号 may be one, but a program's `id` is not.
+    /// Returns whether the column may be a line number: its values are 1, 2, 3 and so on, and it is not named like a database
+    /// `id`. A hand-made 编号 (number) column may be a line number, but a generated `id` is not.
     pub fn may_count_lines(&self) -> bool {
         self.counts() && !self.hints(ID)
     }

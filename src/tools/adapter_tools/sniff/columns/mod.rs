@@ -62,7 +62,8 @@ fn paths_of(value: &Value, path: &FieldPath, found: &mut Vec<FieldPath>) {
     }
 }
 
-/// Collects the values at a path as strings, including blank ones.
+/// Appends to `found` each value at the path `parts` inside `value`, as a trimmed string. A wildcard segment visits every array
+/// item. A missing field, null, array or object adds an empty string.
 pub fn values(value: &Value, parts: &[String], found: &mut Vec<String>) {
     match (parts.split_first(), value) {
         (None, Value::String(text)) => found.push(text.trim().to_owned()),
