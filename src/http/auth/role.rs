@@ -72,8 +72,9 @@ impl Role {
         }
     }
 
-    /// Returns whether the role has a permission under separation of duties, as China's graded protection scheme (等保)
-    /// requires. The administrator only operates the hub, and other people manage accounts and the audit log.
+    /// Returns whether the role has `permission` when separation of duties is on, as China's graded protection scheme (等保)
+    /// requires. The administrator then keeps only `Replay` and `Inspect`, and other people manage accounts and the audit log.
+    /// Other roles are unaffected.
     pub fn may_with_separate_duties(self, permission: Permission) -> bool {
         self.may(permission) && (self != Self::Administrator || matches!(permission, Permission::Replay | Permission::Inspect))
     }

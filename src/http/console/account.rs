@@ -84,8 +84,8 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
     changed(change_with_audit(store, keys, name, AccountChange::Enable, by).await)
 }
 
-/// Changes the role and administrative division of a local (non-OIDC) console account, for example after a transfer, and ends
-/// its sessions. The name stays, so the user still cannot approve their own earlier requests.
+/// Changes the role and administrative division of a local (non-OIDC) console account, and ends its sessions. Use it when an
+/// officer changes jobs, for example. The account keeps its name, so the user still cannot approve their own earlier requests.
 ///
 /// # Errors
 /// The local account or the division does not exist, or the database failed.

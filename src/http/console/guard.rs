@@ -86,8 +86,9 @@ pub(super) fn secure(headers: &HeaderMap, by_tls: bool) -> &'static str {
     if is_loopback && !is_tls { "" } else { "; Secure" }
 }
 
-/// Returns whether the browser logged in over plain HTTP and will therefore silently drop the `Secure` session cookie. A
-/// browser that sends `Sec-Fetch-Site` trusts the origin and keeps the cookie.
+/// Returns whether this request follows a login over plain HTTP, after which the browser silently drops the `Secure` session
+/// cookie. The `Referer` header shows this. Returns false if the request has `Sec-Fetch-Site`, because such a browser trusts
+/// the origin and keeps the cookie.
 pub(super) fn drops_cookies(headers: &HeaderMap) -> bool {
     let from = headers.get(header::REFERER).and_then(|value| url::Url::parse(value.to_str().ok()?).ok());
     let plain = from.is_some_and(|from| from.scheme() == "http" && from.path() == "/console/login");

@@ -15,8 +15,9 @@ use model::{
 /// The highest sensitivity level that is shown unmasked (internal).
 const MAX_SHOWN_SENSITIVITY: u8 = 1;
 
-/// Formats a record's field value for display, masking it unless its schema field and its form show that it is safe. `pointer`
-/// is the field's JSON pointer, with `*` for list items.
+/// Formats a record's field value for display, masked by default. The value is shown only if `schema` defines the field and the
+/// value is harmless, such as a low-sensitivity code, date or amount. `pointer` is the field's JSON pointer, with `*` for list
+/// items.
 pub(super) fn value(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, value: &Value) -> String {
     let text = match value {
         Value::String(text) => text.clone(),
@@ -32,8 +33,8 @@ pub(super) fn value(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, v
     mask_text(lang, field.map(|field| &field.kind), &text)
 }
 
-/// Returns the `***` text that replaces a masked value. It includes the value's length, which helps debugging, unless that
-/// would reveal one of a few possible values: a code, `true`, or an enum value such as `abandoned`.
+/// Returns the placeholder for a masked value, such as `*** (5 characters)`. The length helps debugging. It is omitted where it
+/// would reveal the value: for a code, a boolean, or an enum value such as `abandoned`.
 fn mask_text(lang: Lang, kind: Option<&Kind>, text: &str) -> String {
     if matches!(kind, Some(Kind::Code(_))) || dead_letters::is_choice(text) {
         return "***".to_owned();
@@ -92,8 +93,9 @@ pub(super) fn code_name(lang: Lang, kind: &Kind, text: String) -> String {
     entry.filter(|_| lang == Lang::Zh).map_or_else(|| text.clone(), |entry| entry.zh.clone())
 }
 
-/// Returns whether a field path may be shown. A name that is not in the schema, not `declared` by the adapter and not a plain
-/// identifier may itself be data.
+/// Returns whether the JSON pointer `pointer` may be shown unmasked, since a field name can itself be personal data. It may if
+/// `schema` defines it, or if each segment is either `declared` by the adapter or a short ASCII identifier with fewer than
+/// eight digits.
 pub(super) fn is_safe_pointer(schema: Option<&DatasetSchema>, declared: &[String], pointer: &str) -> bool {
     let plain = |part: &str| {
         part.len() <= 64

@@ -129,7 +129,8 @@ pub(super) fn form(lang: Lang, form: &str) -> &str {
     lang.t(zh, form)
 }
 
-/// Returns the display form of a source system's person reference. For example, `family:162` becomes 家庭 162.
+/// Translates the ID that a source system uses for a person into Chinese for display. For example, `family:162` becomes 家庭 162.
+/// Returns `text` unchanged on English pages, or if its form is unknown.
 pub(super) fn reference(lang: Lang, text: &str) -> String {
     let translated = text.split_once(':').and_then(|(kind, number)| match number.split_once("#/") {
         // A person without a number of their own is referenced by a position in a record.
@@ -185,8 +186,8 @@ impl Console {
         lang.t(if slug.is_empty() { "" } else { title }, slug).to_owned()
     }
 
-    /// Returns the display name of the kind of data in a dead letter. `name` is a dataset, or a table or file of the source
-    /// `system`, which Chinese pages show as the first two datasets it maps to.
+    /// Returns the display name of the data in a dead letter. `name` is either a dataset, or a table or file of the source
+    /// `system`. On Chinese pages, a table or file is shown as the names of the first two datasets that it maps to.
     pub(super) fn content(&self, lang: Lang, system: &str, name: &str) -> String {
         let spec = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == system);
         let object = spec.and_then(|spec| spec.objects.iter().find(|object| object.name == name));

@@ -42,8 +42,8 @@ async fn name_conflict_error(store: &Store, name: &str) -> Result<Fault, db::Err
         .hint("if it is the same person, as after a change of `oidc.issuer`, rebind it with `civilhub console user bind`"))
 }
 
-/// Ends all sessions of the OIDC user with the issuer and subject hash `origin`, whose claims no longer grant an account, and
-/// writes the rejected login to the audit log. Otherwise earlier sessions would keep their role and division.
+/// Ends all sessions of an OIDC user whose claims no longer grant access, and writes the rejected login to the audit log.
+/// Otherwise those sessions would keep their old role and division. `origin` is the hash of the user's issuer and subject.
 pub(super) async fn revoke_identity(store: &Store, keys: &Keys, origin: &str) -> Result<(), Fault> {
     let failed = |error: db::Error| error.fault();
     session::end_provider_sessions(store, "", origin).await.map_err(failed)?;

@@ -71,9 +71,9 @@ const STEPS: [Kind; 10] = [
 /// The display state of a delivery that its receiver has not fetched yet.
 pub(super) const AWAITING_PICKUP: &str = "lying";
 
-/// Returns the event subjects under which a record with this source system key may be stored. A key that contains a resident ID
-/// number is replaced by its keyed hash. Such a hash (64 hex digits) may itself look like it contains an ID number, so it is
-/// also tried unchanged.
+/// Returns the event `subject` values to search for, given a record's `key` in its source system. That is the key itself, or
+/// its keyed hash if it contains a resident ID number. A key of 64 hex digits may already be such a hash, so it is also
+/// returned unchanged.
 fn subjects(key: &str, hash: &KeyedHash) -> Vec<String> {
     if !has_identity_number(key) {
         return vec![key.to_owned()];
@@ -85,8 +85,9 @@ fn subjects(key: &str, hash: &KeyedHash) -> Vec<String> {
     subjects
 }
 
-/// Returns alternative record keys to try for a search term whose digits are grouped by spaces: first with the console's own
-/// grouping removed, then with all spaces between digits removed. The term itself is not included.
+/// Returns other spellings of a search term to try as record keys, so that `1234 5678` also finds `12345678`. The first removes
+/// only the spaces that the console inserts for display, and the second all spaces between digits. Duplicates and the term
+/// itself are omitted.
 fn ungrouped(term: &str) -> Vec<String> {
     let is_digit = |c: char| c.is_ascii_digit();
     let mut joined = String::with_capacity(term.len());

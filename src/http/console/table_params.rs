@@ -100,7 +100,8 @@ impl TableQuery<'_> {
     }
 }
 
-/// Returns `path` with its table parameters replaced by `params`.
+/// Returns the URL `path` with its table sorting, search, paging and export parameters replaced by the non-empty `params`.
+/// Other query parameters are kept.
 pub(super) fn with_table_params(path: &str, params: &[(&str, String)]) -> String {
     let (page, query) = path.split_once('?').unwrap_or((path, ""));
     let mut out = url::form_urlencoded::Serializer::new(String::new());

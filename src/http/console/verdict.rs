@@ -92,8 +92,8 @@ impl HealthSummary {
     }
 }
 
-/// Returns up to two health problems, with the number of failures and the number of warnings in the latest run of the
-/// diagnostic checks. A count of zero is omitted.
+/// Summarises the latest run of the diagnostic checks as at most two health problems: one with the number of failed checks, and
+/// one with the number of warnings. Each is omitted if its number is zero.
 fn doctor_problems(console: &Console, lang: Lang) -> Vec<HealthProblem> {
     let last = console.findings.lock().unwrap_or_else(PoisonError::into_inner);
     let findings = last.iter().flat_map(|last| &last.findings);

@@ -68,8 +68,8 @@ impl Viewer {
         }
     }
 
-    /// Returns whether the user must change the initial password. With separation of duties, an account's creator must not
-    /// retain access to it.
+    /// Returns whether the user must change their password: separation of duties is on and the account still has its initial
+    /// password. The account's creator knows that password and must not retain access.
     pub fn must_change_password(&self) -> bool {
         self.separate_duties && self.has_initial_password
     }
@@ -109,8 +109,9 @@ impl Viewer {
     }
 }
 
-/// Maps a form's POST path to the page that contains the form. Some paths accept only POST, but the language switch returns
-/// by a link.
+/// Returns the path of the page that contains the form posted to `path`, or `path` itself if they are the same. For example,
+/// `/console/logout` gives `/console/login`. The language switch needs this because it returns with a GET, which some form
+/// paths do not accept.
 pub(super) fn page_of(path: &str) -> &str {
     match path {
         "/console/logout" => "/console/login",

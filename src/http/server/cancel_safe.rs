@@ -28,8 +28,8 @@ pub async fn run_to_completion(work: impl Future<Output = Response> + Send + 'st
     tokio::spawn(work).await.ok()
 }
 
-/// Middleware that runs every state-changing request to completion. A browser disconnects on a second click or when the user
-/// leaves the page.
+/// Middleware that runs every state-changing request, such as a POST, to completion even if the client disconnects. Otherwise a
+/// second click, or leaving the page, would cancel the handler midway.
 pub async fn forms(request: Request, next: Next) -> Response {
     if request.method().is_safe() {
         next.run(request).await

@@ -124,8 +124,8 @@ impl<'a> Batch<'a> {
         &self.states[self.root(person) as usize]
     }
 
-    /// Returns this batch's reassignments of source records away from persons that already exist in the database. Reassignments
-    /// between two persons who were then merged are skipped.
+    /// Returns the moves of source records from one person to another in this batch, where the record left a person who is
+    /// already in the database. A move is skipped if its two persons were then merged.
     pub(super) fn moves_of_stored_persons(&self) -> impl Iterator<Item = &Move<'a>> {
         let is_known = |moved: &&Move<'_>| !self.states[moved.from as usize].is_new;
         self.moves.iter().filter(is_known).filter(|moved| self.root(moved.from) != self.root(moved.to))
@@ -135,9 +135,9 @@ impl<'a> Batch<'a> {
         statement.number.as_ref().and_then(|number| self.by_number.get(&number.hash)).map(|person| self.root(*person))
     }
 
-    /// Decides which person one mention in a source record refers to, creating, updating or merging persons in this batch as
-    /// needed. `statement` holds the mention's parsed attributes. Also returns the source record's ID, if the record is stored
-    /// with that person.
+    /// Matches one person mentioned in a source record (`query`) to a person in the index, creating, updating or merging
+    /// persons in this batch as needed. `statement` holds the query's parsed attributes. Returns the decision, and the source
+    /// record's ID if the record is stored under the chosen person.
     pub(super) fn decide(&mut self, query: &'a NormalisedQuery, statement: &Arc<Statement>) -> (Decision, Option<&'a str>) {
         let assertion = self.choose_record_id(query, statement);
         let decision = match self.by_reference.get(assertion.id).cloned() {
@@ -153,11 +153,11 @@ impl<'a> Batch<'a> {
         (decision, is_filed.then_some(assertion.id))
     }
 
-    /// Chooses the ID under which the source record of `query` is stored in the person index: derived from the source system's
-    /// reference for the person, or from reference and name.
+    /// Chooses the ID under which the person index stores the source record of `query`. It is normally derived from the
+    /// reference, the source system's own ID for the person.
     ///
-    /// Several persons can share one reference, such as an account, a family or a village. Such a reference does not make them
-    /// one person, and each name under it is stored as a separate record.
+    /// If that reference already belongs to a different person, the ID is derived from reference and name. An account, a family
+    /// or a village can be the reference of several persons.
     fn choose_record_id(&self, query: &'a NormalisedQuery, statement: &Statement) -> Assertion<'a> {
         let may_be_shared = query.has_reference && query.attributes.name.is_some();
         let known = self.by_reference.get(&query.reference_id).filter(|_| may_be_shared);
@@ -215,11 +215,11 @@ impl<'a> Batch<'a> {
     }
 }
 
-/// Returns whether the new attributes `statement` under a payment account's reference describe a different payee than the
-/// stored record `known`: the name changed, one of the two names is unusable, and no ID number ties them together.
+/// Returns whether a payment account's new payee (`statement`) is a different person from its stored payee (`known`). That
+/// holds if the name changed, at least one of the names is unusable for matching, and they share no ID number.
 ///
-/// A welfare home has one account for all its foundlings. Under any other kind of reference, the same change may mean that an
-/// unnamed person was identified.
+/// A welfare home has one account for all its foundlings. Outside payment accounts, the same change may mean that an unnamed
+/// person was identified.
 fn is_another_payee(statement: &Statement, known: &LinkedRecord) -> bool {
     known.statement.as_ref().is_some_and(|previous| {
         let has_number = statement.number.as_ref().is_some_and(|number| previous.gives(&number.hash));

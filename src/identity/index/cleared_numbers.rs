@@ -28,9 +28,9 @@ pub struct ClearedNumber {
     pub lost: Vec<String>,
 }
 
-/// Returns the ID of the review task raised when the source record `record`, with the `stored` attributes, loses its resident
-/// ID number. Returns `None` if that number could not identify anyone. The birth date is ignored, because it may have been
-/// corrected along with the number.
+/// Derives the ID of the review task for the source record `record` dropping its resident ID number. `stored` holds the
+/// record's attributes from before. Returns `None` if they have no number that could identify anyone. A contradicting birth
+/// date is ignored, because it may have been corrected along with the number.
 pub(super) fn cleared_review_id(context: &MatchContext, record: &str, stored: &Statement) -> Option<String> {
     let hash = stored.number.as_ref().map(|number| number.hash.clone()).or_else(|| {
         let (text, class) = number::classify(stored.attributes.number.as_deref()?, None, stored.attributes.name.as_deref());
@@ -40,8 +40,8 @@ pub(super) fn cleared_review_id(context: &MatchContext, record: &str, stored: &S
 }
 
 impl StoreIndex {
-    /// Stores an identity review task for each mention of a person whose stored record has a resident ID number that the
-    /// source's new version dropped, unless the number was known to be someone else's. Idempotent.
+    /// Opens an identity review task for each source record in `mentions` whose new version dropped its resident ID number.
+    /// Skips records whose number was known to be someone else's. Idempotent.
     pub(super) async fn review_cleared_numbers(&self, mentions: &[ClearedNumber]) -> Result<(), Error> {
         let mut tx = self.store.begin().await?;
         repository::lock_decisions(&mut tx).await?;

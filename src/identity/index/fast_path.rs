@@ -29,12 +29,12 @@ impl PartialResolutions {
         unresolved_queries(&self.queries, &self.found)
     }
 
-    /// Completes the unresolved queries. A query from a replayed event gets the person under whom that event and its record are
-    /// stored, because the record may have been corrected since, and a fresh match would send its old ID number to the current
-    /// holder.
+    /// Assigns a person to each unresolved query in this batch. `matched` has freshly matched results for those queries, in
+    /// order.
     ///
-    /// `matched` has the fresh results for the unresolved queries, in order. They apply to all other events, and supply the
-    /// remarks that no record stores.
+    /// A query from a replayed event instead keeps the person under whom that event and its record are stored. The record may
+    /// have been corrected since, and a fresh match would give the event to whoever now holds its old ID number. If both
+    /// results name the same person, the fresh remarks are used, because records do not store them all.
     pub(super) async fn resolve_replayed(&mut self, store: &Store, matched: Vec<Resolution>) -> Result<(), Error> {
         let stored = &self.stored;
         let filed = |query: &NormalisedQuery| query.ids().map(|id| stored.by_reference.get_key_value(id));

@@ -110,8 +110,9 @@ impl IdentityKeys {
         Ok(())
     }
 
-    /// Polls the database until an encryption key rotation has finished without this process, because it was stalled or
-    /// disconnected, and then returns the error to report. Nobody could decrypt what the process writes after that.
+    /// Waits until this process's encryption key is obsolete, then returns the error to report. It polls the database to detect
+    /// a key rotation that finished while this process was stalled or disconnected. Nobody could decrypt what the process
+    /// writes after that.
     pub async fn until_discarded(&self, store: &db::Store) -> Fault {
         loop {
             tokio::time::sleep(KEY_CHECK_INTERVAL).await;

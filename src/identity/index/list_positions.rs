@@ -102,8 +102,9 @@ impl MemberList<'_> {
         format!("{}/{position}/person_key", self.path)
     }
 
-    /// Returns the (position, record ID) pairs under which this list's members may be stored: for each position that already
-    /// has a record in `statements`, the ID derived from that position and each member's name.
+    /// Returns the (list position, record ID) pairs to look up in order to find this household's members by name. Combines
+    /// every position that has a stored record in `statements` with every current member's name, and derives the record ID from
+    /// the two.
     fn named(&self, context: &MatchContext, statements: &StatementsByRecord) -> Vec<(usize, String)> {
         let mut named = Vec::new();
         for position in (0..MAX_MEMBERS).filter(|position| statements.contains_key(&self.ids[*position])) {
@@ -144,9 +145,10 @@ impl MemberList<'_> {
     }
 }
 
-/// Returns whether two same-name sets of person attributes, `before` and `now`, describe the same household member: the name is
-/// a real name and no field conflicts. Descriptions such as 新生儿 (newborn) or 王丽之子 do not count, because the next baby has them
-/// too. Returns false if both give an ID number, which then decides.
+/// Returns whether `before` and `now`, two sets of attributes with the same name, describe the same household member. No field
+/// may conflict, and the name must be a real name. A description such as 新生儿 (newborn) or 王丽之子 would fit the next baby too.
+///
+/// Returns false if both have an ID number, because they are then matched by number instead.
 fn fits(before: &Statement, now: &Statement) -> bool {
     let is_real_name =
         |value: &Value| matches!(value, Value::Name(name) if name.kin.is_own() && !name.is_partial() && !name.is_surname());

@@ -129,9 +129,9 @@ fn distinct_statements(
     distinct.into_values().collect()
 }
 
-/// For each resident ID number that `statements` (incoming records' attributes) give under a name other than its holder's,
-/// returns the holder's best record attributes with that number. If the holder loses the number, those attributes may match
-/// someone else.
+/// Returns the attributes of ID number holders who may lose their number in this batch, because they might then match someone
+/// else. A holder is at risk if one of `statements` (incoming records' attributes) uses the number under another name. The
+/// result has the holder's most complete attributes with that number.
 fn disputed(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> Vec<Arc<Statement>> {
     let holder_statement = |statement: &Arc<Statement>| {
         let (number, (name, _)) = statement.number.as_ref().zip(statement.name)?;
@@ -141,12 +141,12 @@ fn disputed(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTreeMa
     statements.iter().filter_map(holder_statement).collect()
 }
 
-/// Returns the positions, in the in-memory person index, of the candidates who share the most blocking keys with each of
-/// `statements` (incoming records' attributes), at most `MAX_CANDIDATES` each.
+/// Selects the persons to load as match candidates for `statements` (incoming records' attributes), and returns their positions
+/// in the in-memory index. Takes at most `MAX_CANDIDATES` per statement, those sharing the most blocking keys.
 ///
-/// In a province, everyone shares a birth month or a syllable with a dozen others. If both sides have their own strong ID
-/// numbers, the engine does not compare them, so they are not loaded. Namesakes are loaded if either has a record without a
-/// number, which may have been matched to the wrong person.
+/// In a province, everyone shares a birth month or a syllable with a dozen others. Such weak candidates are skipped if both
+/// sides have their own valid 18-digit ID numbers, because the engine would not compare them. Namesakes are loaded if either
+/// has a record without a number, which may have been matched to the wrong person.
 fn neighbours(index: &MemoryIndex, statements: &[Arc<Statement>], states: &BTreeMap<u32, Arc<PersonState>>) -> BTreeSet<u32> {
     let undisputed = undisputed(index, statements, states);
     let (mut persons, mut ranking) = (BTreeSet::new(), Ranking::default());

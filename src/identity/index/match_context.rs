@@ -136,9 +136,10 @@ impl MatchContext {
         unseal(&self.keys, sealed)
     }
 
-    /// Builds a statement (parsed attributes) with only an ID number, for a number that a person holds but no source record
-    /// contains any more, or only in a weaker form. `is_old` keeps an upgraded 15-digit number in its class, because its check
-    /// digit was computed.
+    /// Builds parsed attributes that contain only the ID number encrypted in `sealed`. They represent a number that a person
+    /// still holds although their source records now lack it or have a less reliable form.
+    ///
+    /// `is_old` marks a number converted from 15 digits, which is weaker evidence because its check digit was computed.
     pub(super) fn held_number_statement(&self, hash: &str, sealed: &str, is_old: bool) -> Result<Arc<Statement>, db::Error> {
         let id = format!("number:{is_old}:{hash}");
         let number = Some(self.keys.open(NUMBER, sealed)?);

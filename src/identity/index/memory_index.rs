@@ -129,8 +129,8 @@ impl MemoryIndex {
         self.summaries.get(person as usize).is_some_and(|summary| summary.is_numbered && summary.sound.differs(sound))
     }
 
-    /// Returns whether the person at this index position holds a valid 18-digit resident ID number and all their source records
-    /// contain an ID number, so that none can move to another person.
+    /// Returns whether no source record can be moved away from the person at this index position. That holds if the person has
+    /// a valid 18-digit resident ID number and all their records contain an ID number.
     pub(super) fn is_settled(&self, person: u32) -> bool {
         self.summaries.get(person as usize).is_some_and(|summary| summary.is_numbered && !summary.has_movable)
     }

@@ -36,8 +36,9 @@ pub(super) fn outdates_birth([earlier, later]: [&str; 2], birth: &str) -> bool {
     born(earlier).zip(born(later)).is_some_and(|(earlier, later)| earlier != later && PartialDate::read(birth) == Some(earlier))
 }
 
-/// Returns whether the ID number `text` is probably someone else's, such as the mother's or the reporter's, because the
-/// record's `name` only describes a person instead of naming them.
+/// Returns whether the ID number `text` probably belongs to someone other than the record's subject, such as the mother or the
+/// reporter. That is so when `name` is a description, such as 王丽之子 (Wang Li's son), and not a real name. `stated_birth` is the
+/// record's birth date.
 pub fn is_borrowed_number(text: &str, stated_birth: Option<&str>, name: &str) -> bool {
     let Some(mut number) = Number::read(text).filter(|number| !number.is_dummy()) else { return false };
     if let Some(Value::Name(mut name)) = Value::read(Kind::Name, name) {
@@ -48,14 +49,15 @@ pub fn is_borrowed_number(text: &str, stated_birth: Option<&str>, name: &str) ->
     implies_borrowed_number(name, born.is_some() && born == stated_birth.and_then(PartialDate::read))
 }
 
-/// Returns whether an ID number is a placeholder built from 1900-01-01 or from ones. Databases of formats 1 and 2 may have
-/// such numbers assigned to persons.
+/// Returns whether an ID number is a placeholder, with 19000101 or 19111111111 after its six-digit division code. Databases in
+/// storage format 1 or 2 may have such numbers assigned to persons.
 pub fn is_dummy(text: &str) -> bool {
     Number::read(text).is_some_and(|number| number.is_dummy())
 }
 
-/// Parses a resident ID number that ends in 000 and still has a valid check digit. Returns `None` for any other text.
-/// [`classify`] treats such a number as truncated by a spreadsheet.
+/// Parses `text` as a resident ID number that may really end in 000, because its check digit is valid. Returns `None` for any
+/// other text, or if the number is labelled as someone else's. [`classify`], in contrast, assumes that a spreadsheet truncated
+/// such a number.
 pub fn with_genuine_zeros(text: &str) -> Option<Number> {
     match Value::read(Kind::Number, text)? {
         Value::Number(number) if !number.is_labelled_anothers(text, None) => number.with_genuine_zeros(),

@@ -76,8 +76,9 @@ impl PersonState {
         self.profile = Arc::new(profile);
     }
 
-    /// Counts one fewer source record of `system` for the statement (set of attributes) `id`, and drops the statement when none
-    /// is left. Its ID number stays with the person, unless `doubted` says that it is someone else's.
+    /// Removes one source record of `system` from the count of the person's attribute set `id`, and drops the set when its
+    /// count reaches zero. The person retains the set's ID number, unless `doubted` says that the number is someone else's.
+    /// `doubted` must match the stored set.
     pub(super) fn remove_statement(&mut self, id: &str, system: &str, doubted: bool) {
         let is_target =
             |sourced: &SourcedStatement| sourced.statement.id == id && *sourced.system == *system && sourced.doubted == doubted;
@@ -98,8 +99,8 @@ impl PersonState {
         Person { profile: Arc::clone(&self.profile), records, movable: self.movable.clone() }
     }
 
-    /// Returns whether a source record of the person contains the ID number `held` in a form that is at least as reliable.
-    /// Records whose number is marked as someone else's do not count.
+    /// Returns whether a source record of the person contains the ID number `held`, in the same reliability class. If `held`
+    /// was converted from 15 digits, any class counts. Records whose number is marked as someone else's do not count.
     fn states(&self, held: &Number) -> bool {
         let is_same = |number: &Number| number.hash == held.hash && (number.class == held.class || held.class == Class::Old);
         self.statements.iter().any(|sourced| !sourced.doubted && sourced.statement.number.as_ref().is_some_and(is_same))
@@ -132,10 +133,10 @@ impl PersonState {
         self.giving(hash).map(|sourced| &sourced.statement).max_by_key(|statement| (statement.record.filled(), &statement.id))
     }
 
-    /// Counts the source systems that report the ID number with this hash for the person. Systems are counted because one
-    /// mistake appears in all records of a system.
+    /// Counts the source systems that report the ID number with this hash for the person, as a measure of its support. Systems
+    /// are counted instead of records, because one mistake appears in all records of a system.
     ///
-    /// The result is at least one. A correction from another number to this one adds one.
+    /// The count is at least one. One is added if the person's records dropped another number, which suggests a correction.
     pub(super) fn sources(&self, hash: &str) -> usize {
         let systems: BTreeSet<_> = self.giving(hash).map(|sourced| &sourced.system).collect();
         systems.len().max(1) + usize::from(self.retained.iter().any(|retained| !retained.gives(hash)))
@@ -190,7 +191,8 @@ pub(super) struct SourcedStatement {
 }
 
 impl SourcedStatement {
-    /// Returns the sort key within a person's statements. Undoubted comes before doubted, and newer before older.
+    /// Returns the key that orders a person's attribute sets: by set ID, then trusted ID numbers before those marked as someone
+    /// else's, then by source system, then newest first.
     fn sort_key(&self) -> (&str, bool, &str, Reverse<i64>) {
         (&self.statement.id, self.doubted, &self.system, Reverse(self.at))
     }

@@ -125,9 +125,9 @@ impl ReviewTask {
         self.reason == OTHER_NAME && !self.is_about_one()
     }
 
-    /// Returns the answer to which a closed task about a disputed ID number may be changed: `Correct` after a rejection,
-    /// `Reject` after a correction, otherwise `None`. Either answer says that the persons differ, but the number's true owner
-    /// may emerge later.
+    /// Returns the answer with which a reviewer may reverse a closed task about who owns an ID number: `Correct` if it was
+    /// rejected, and `Reject` if it was corrected. Returns `None` for all other tasks. Both answers say that the persons
+    /// differ, but the number's true owner may emerge later.
     pub fn other_answer(&self) -> Option<Answer> {
         match self.decision.as_str() {
             "rejected" if self.is_claim() => Some(Answer::Correct),

@@ -15,11 +15,11 @@ use crate::linkage::PersonNo;
 use crate::repository::{self, Reader};
 use db::{Error, Tx};
 
-/// Closes the open review tasks whose two persons a batch of new records has shown to be different. Call it after the batch's
-/// merges are written.
+/// Closes the open review tasks whose two persons `batch` has shown to be different, and filters the batch's new tasks. Call it
+/// after the batch's merges are written.
 ///
-/// Returns the batch's own review tasks that are neither duplicates nor already answered, and the keys of the persons in closed
-/// tasks who shared an ID number.
+/// Returns the new tasks that are neither duplicates nor already answered. Also returns the person keys from those closed tasks
+/// that were about a shared ID number.
 pub(super) async fn deduplicate<'b, 'a>(
     tx: &mut Tx,
     batch: &'b Batch<'a>,

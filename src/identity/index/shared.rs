@@ -36,7 +36,8 @@ pub async fn pairs(store: &Store, persons: &[String]) -> Result<Vec<[String; 2]>
 }
 
 /// Returns the two person keys of an open review task if both persons' records contain the same ID number, otherwise `None`.
-/// For a 15-digit number, only the task's field scores show this.
+/// Either the task's reason says so, or its field comparison rates the numbers as equal. A shared 15-digit number appears only
+/// in the field comparison.
 pub(super) fn pair(task: &repository::OpenTask) -> Option<[&str; 2]> {
     let is_equal = |field: &Value| field["field"] == "id_number" && field["level"] == "equal";
     let was_scored_equal =

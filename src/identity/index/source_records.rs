@@ -79,9 +79,11 @@ impl StoredRecords {
         self.by_reference.retain(|id, _| ids.contains(id.as_str()));
     }
 
-    /// Returns further record IDs to look up, derived from source reference plus person name, or `None` if there are none. They
-    /// are needed when a known reference arrives with attributes that differ from the stored ones or from another query in the
-    /// batch.
+    /// Returns the queries that need a second lookup, keyed by the record ID derived from source reference plus person name, or
+    /// `None` if there are none.
+    ///
+    /// A query needs it if its reference is stored but may be shared by several persons: its attributes differ from the stored
+    /// ones, or from another query with that reference.
     fn other_names<'a>(&self, query: &[&'a NormalisedQuery]) -> Option<QueriesByRecord<'a>> {
         let (mut first, mut changing) = (FxHashMap::default(), FxHashSet::default());
         for query in query {

@@ -41,7 +41,8 @@ impl RawAttributes {
     /// The fields of a statement, as the matching rules name them.
     pub const FIELDS: [&'static str; 6] = ["name", "id_number", "birth_date", "sex", "address", "phone"];
 
-    /// The value of one of [`Self::FIELDS`].
+    /// Returns the value of the attribute `field`, one of [`Self::FIELDS`]. Returns `None` if it is not set or the field name
+    /// is unknown.
     pub fn get(&self, field: &str) -> Option<&str> {
         let value = match field {
             "name" => &self.name,
@@ -78,8 +79,10 @@ impl RawAttributes {
         }
     }
 
-    /// Returns whether this birth date and sex were derived from an ID number that the newer attributes `other` replace. If
-    /// they were kept, the new number would not count as evidence and would be stored without a review.
+    /// Returns whether this birth date and sex must be dropped when the newer attributes `other` are applied, because they were
+    /// derived from an ID number that `other` replaces. `other` must have the same name and no birth date.
+    ///
+    /// If they were kept, the new number would not count as evidence and would be stored without a review.
     fn is_outdated_by(&self, other: &Self) -> bool {
         let (Some(earlier), Some(later), Some(birth)) =
             (self.number.as_deref(), other.number.as_deref(), self.birth_date.as_deref())

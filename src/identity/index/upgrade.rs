@@ -98,8 +98,8 @@ async fn index_of_zero_numbers(store: &Store, context: &MatchContext) -> Result<
     Ok(memory)
 }
 
-/// Returns the hashes of the ID numbers ending in 000 that belong to a person who has no lookup row for such a number in the
-/// database yet.
+/// Returns the hashes of the ID numbers ending in 000 that the upgrade must still process. These are the numbers in `memory`
+/// used by a person who has no row yet in the database's lookup table for such numbers.
 async fn unindexed_numbers(store: &Store, memory: &MemoryIndex) -> Result<Vec<u64>, Error> {
     let mut numbers: BTreeSet<u64> = BTreeSet::new();
     for page in memory.all_number_persons().chunks(load::PAGE) {

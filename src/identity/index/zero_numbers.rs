@@ -35,10 +35,11 @@ pub struct Claimant {
     is_truncated: bool,
 }
 
-/// Finds the person for each of `numbers` that is a valid resident ID number ending in 000, omitting ambiguous numbers. Does
-/// not query the database if there is no such number.
+/// Looks up the persons identified by valid resident ID numbers that end in 000. Other items of `numbers` are ignored, and the
+/// database is not queried if none remain. A number that could identify several persons is omitted.
 ///
-/// A holder in `person_identifier` takes priority, because an old 15-digit number was not truncated.
+/// A holder in the `person_identifier` table takes priority, because their number was converted from 15 digits and cannot have
+/// been truncated.
 ///
 /// # Errors
 /// The database failed.
@@ -95,8 +96,9 @@ pub(super) fn claims<'s>(
     claims.into_iter().map(|(key, hash)| repository::ZeroNumberClaim { key, hash }).collect()
 }
 
-/// Returns the hash of the ID number ending in 000 under which this person can be looked up. Empty if no such number can be the
-/// person's only one.
+/// Returns the hash of the person's valid ID number ending in 000, under which they can be looked up. Returns an empty string
+/// if their records have no such number, or it cannot be their only ID number. Records whose number is marked as someone else's
+/// are ignored.
 pub(super) fn claim(state: &PersonState, context: &MatchContext) -> String {
     let mut profile = Profile::default();
     state.statements.iter().filter(|sourced| !sourced.doubted).for_each(|sourced| profile.absorb(&sourced.statement.record));

@@ -66,8 +66,9 @@ pub fn cluster_stated(rules: &Rules, model: &Model, raws: &[RawRecord], mut stat
     Ok(Clusters { persons: persons(&engine), engine, linked })
 }
 
-/// Drops made-up ID numbers with the sequence 000 and keeps only their birth date. This applies when one record gives such a
-/// number and the file has a real number with the same name, county and birth date.
+/// Removes made-up ID numbers, with the sequence number 000, from `records`. A number is removed if other records have a real
+/// number for the same name, county and birth date, and no other record has a made-up one. A record without a birth date keeps
+/// the date from the removed number.
 fn forget_made_up_numbers(rules: &Rules, records: &mut [Record]) {
     let [Some(name), Some(number), Some(date)] = [Kind::Name, Kind::Number, Kind::Date].map(|kind| rules.of_kind(kind)) else {
         return;

@@ -8,11 +8,11 @@ use super::{
 };
 
 impl Scorer {
-    /// Returns the index of the birth date field if its mismatch should be ignored, otherwise `None`. It is ignored when the
-    /// names are equal and a year-only date is off by one, as when calculated from an age.
+    /// Returns the index of the birth date field if its mismatch should be ignored, otherwise `None`. It is ignored when a
+    /// year-only date is off by one, as when calculated from an age, and the two sides have the same name and house.
     ///
-    /// A mother's children born in different years remain distinct. So may namesakes who share only a village, a care home or a
-    /// phone, or whose phones differ, because a village group counts as one address.
+    /// It is not ignored for relatives, such as a mother's children, or if the ID numbers or phones differ. A village group
+    /// counts as one address, so different phones suggest namesakes.
     pub(super) fn tolerated_birth_date(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<usize> {
         let date = self.rules.of_kind(Kind::Date).filter(|date| score.levels[*date] == Some(FAR))?;
         let may_be = self.level(score, Kind::Name) == Some(0)

@@ -16,10 +16,11 @@ impl Engine {
         self.scorer.score(record, self.people.profile(person), true)
     }
 
-    /// Scores the ranked candidates and returns the match decision.
+    /// Scores `record` against the candidate persons in `self.ranking`, and decides whether to link it, request a review or
+    /// create a person.
     ///
-    /// Also returns a candidate who would match except for a different valid ID number. That may be a typo that passed the
-    /// checksum, or one person with two numbers.
+    /// Unless the decision is a review, also returns the best candidate who would match except for a different valid ID number.
+    /// That may be a typo that passed the checksum, or one person with two numbers.
     pub(super) fn choose(&mut self, record: &Record) -> (Choice, Option<(PersonNo, Score)>) {
         let limit = self.scorer.rules.decide.compare;
         let mut best: Option<(PersonNo, Score)> = None;
@@ -78,14 +79,16 @@ impl Engine {
             || self.may_be_either([best, other], [chosen, rival])
     }
 
-    /// Returns whether the record that scored `scores` against the two `persons` could belong to either, because they are twins
-    /// or siblings. This holds however low the second score is.
+    /// Returns whether a record could belong to either of two `persons`, however low its second score is. That holds if they
+    /// may be twins, or if the record may mix their two rows of a household list. `scores` has the record's match score against
+    /// each person.
     pub(super) fn may_be_either(&self, scores: [&Score; 2], persons: [PersonNo; 2]) -> bool {
         self.may_be_either_twin(scores, persons) || self.may_be_crossed_row(scores, persons)
     }
 
-    /// Returns whether all evidence except two different valid ID numbers points to one person. A different home usually
-    /// means a namesake. A different name and birth date mean a relative.
+    /// Returns whether `score` suggests one person despite two different valid ID numbers: without the penalty for the numbers,
+    /// it reaches the link threshold. Returns false for a likely namesake, who usually has a different home, and for a likely
+    /// relative, who has a different name and birth date.
     pub(super) fn is_doubtful(&self, score: &Score) -> bool {
         let number = self.scorer.number.map_or(0.0, |field| score.by_field[field].min(0.0));
         let is_other_day = self.scorer.rules.of_kind(Kind::Date).is_some_and(|field| score.by_field[field] < 0.0);
@@ -94,8 +97,9 @@ impl Engine {
         !is_relative && !score.weak_evidence && score.bits - number >= self.threshold()
     }
 
-    /// Returns whether two persons are certainly different. They are if a reviewer or their kinship marks separate them, or
-    /// if their ID numbers conflict and nothing suggests one person with two numbers.
+    /// Returns whether two persons are certainly different. They are if a reviewer said so, or their names have conflicting
+    /// marks, as in 王丽(大) and 王丽(小). They also are if their ID numbers conflict, unless they share a home and all other
+    /// evidence points to one person.
     pub(super) fn are_distinct(&self, one: PersonNo, other: PersonNo) -> bool {
         let score = self.scorer.score(self.people.profile(one), self.people.profile(other), true);
         self.are_marked_different(one, other)

@@ -31,8 +31,8 @@ fn add_distinct<T: PartialEq, const N: usize>(seen: &mut SmallVec<T, N>, new: Op
 /// Removes from `records` the ID numbers that appear with many different surnames, such as an office's placeholder. The records
 /// must be parsed [as stated](Record::as_stated).
 ///
-/// A number stays with a name if only that name has the birth date encoded in it. If many names have that birth date, it was
-/// filled in from the number and is removed too.
+/// If exactly one name appears with the birth date that the number encodes, the records with that name keep the number. If many
+/// names do, the date was copied from the number and is removed too.
 pub(super) fn forget_common_numbers(rules: &Rules, records: &mut [Record]) {
     let [Some(name), Some(number), Some(date)] = [Kind::Name, Kind::Number, Kind::Date].map(|kind| rules.of_kind(kind)) else {
         return;
@@ -66,8 +66,9 @@ pub(super) fn forget_common_numbers(rules: &Rules, records: &mut [Record]) {
 }
 
 impl Scorer {
-    /// Returns whether `value` is an ID number [used with many surnames](Self::common) that both compared records or persons
-    /// have and neither holds, or the birth date encoded in such a number.
+    /// Returns whether `value` is a placeholder that both `one` and `other` use: an ID number [used with many
+    /// surnames](Self::common), or the birth date encoded in it. The number must appear on both sides, and count as evidence of
+    /// identity for neither.
     pub(super) fn is_common(&self, value: &Value, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let is_common_number = |candidate: &Value| match candidate {

@@ -21,9 +21,10 @@ impl Engine {
         score.same_home && self.scorer.is_within(score, Kind::Name, 0)
     }
 
-    /// Returns whether two persons match only thanks to an ID number while one of them also fits a third person, as when two
-    /// rows of a household list were mixed. The whole-file passes miss that third person, because the ID number marks them as
-    /// clearly different.
+    /// Returns whether a match between two persons may come from mixing two rows of a household list. That holds if `score`
+    /// relies on their shared ID number and one of them also fits a third person. Replaces the candidates in `self.ranking`.
+    ///
+    /// The passes over the whole file miss that third person, whose ID number is different.
     pub(super) fn has_crossed_row_rival(&mut self, [one, other]: [PersonNo; 2], score: &Score) -> bool {
         self.is_excused_by_number(score)
             && [(one, other), (other, one)].into_iter().any(|(person, chosen)| {

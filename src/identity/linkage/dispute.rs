@@ -28,9 +28,11 @@ pub struct Dispute<'a> {
 }
 
 impl Engine {
-    /// Counts one more record in which `claimant` uses the ID number (hash) that `holder` holds, and returns whether to merge
-    /// the two. That is so once the claimant has as many such records as the holder has in total, and the holder's name may be
-    /// a typo.
+    /// Counts one more record in which `claimant` uses the ID number of `holder`, and returns whether to merge the two.
+    /// `number` is its hash.
+    ///
+    /// Returns true once that count reaches the holder's total number of records, if the difference between their names may be
+    /// a typo. Persons who are marked as different, or have different valid ID numbers, are never merged.
     pub(super) fn is_outvoted(&mut self, number: u64, holder: PersonNo, claimant: PersonNo) -> bool {
         let claims = self.claims.entry((number, claimant)).or_default();
         *claims += 1;
@@ -104,8 +106,11 @@ impl Engine {
         score.two_numbers || score.conflict || is_worse(Kind::Date, NEAR) || is_worse(Kind::Category, 0)
     }
 
-    /// Returns whether the birth date encoded in a disputed ID number fits its holder but not the claimant, and the holder has
-    /// no other number. A child may be listed under its mother's number in any number of systems that ask for no birth date.
+    /// Returns whether the birth date encoded in the disputed ID number in the record `number` fits `holder` but not
+    /// `claimant`, and the holder has no other number.
+    ///
+    /// This check is needed because counting sources is not enough: many systems that ask for no birth date may list a child
+    /// under its mother's number.
     fn only_holder_fits_birth_date(&self, number: &Record, holder: &Profile, claimant: &Profile) -> bool {
         let [holder, claimant] = [holder, claimant].map(|person| self.scorer.score(number, person, true));
         !holder.two_numbers

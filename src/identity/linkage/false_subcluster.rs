@@ -17,8 +17,11 @@ use super::{
 };
 
 impl Engine {
-    /// Finds a group of the person's records that share a home or phone and would not be linked to the other records if they
-    /// arrived together, so probably a namesake's. Records with an address come first, because the others would be linked back.
+    /// Finds a group of the person's records that probably belongs to a namesake, or returns `None`. The group shares a home or
+    /// phone, and taken together does not match the person's other records.
+    ///
+    /// Records with an address come first in the result. If the others were matched again first, they would return to this
+    /// person.
     pub(super) fn find_false_subcluster(&self, person: PersonNo) -> Option<Vec<Arc<Record>>> {
         // Limit the size: the comparison is quadratic, and a stored person may have thousands of records.
         let state = Some(self.person(person)).filter(|state| (2..=MAX_MOVABLE).contains(&state.movable.len()))?;
@@ -33,8 +36,9 @@ impl Engine {
         Some(subcluster)
     }
 
-    /// Returns `record` and the other records of `from` that share its home or phone, if as a group they match `to` better and
-    /// share a home or phone only with `to`. `record` comes first. `None` means that the group stays.
+    /// Returns the records to move together from person `from` to person `to`: first `record`, then the others that share its
+    /// home or phone. Returns `None` unless the group matches `to` well enough to link and better than `from`, and shares a
+    /// home or phone only with `to`.
     pub(super) fn household_to_move(&self, record: &Record, from: &Person, to: &Person) -> Option<Vec<Arc<Record>>> {
         if !(2..=MAX_MOVABLE).contains(&from.movable.len()) {
             return None;

@@ -58,8 +58,11 @@ impl Engine {
         LinkResult { person: holder, method: MatchMethod::Number, score: None }
     }
 
-    /// Returns whether a record that has a person's ID number and a similar name is about a third person, so that the name is
-    /// not a typo. `excluded` is the number's holder and the record's current person, who may be the same.
+    /// Returns whether `record`, which has a holder's ID number under a slightly different name, involves a third person, so
+    /// that the name is not a typo. That holds if this record, or the holder's only record, matches someone else when the
+    /// number is ignored.
+    ///
+    /// `excluded` is the holder and the record's current person, who may be the same.
     fn names_third_person(&mut self, record: &Record, excluded: [PersonNo; 2]) -> bool {
         // A birth date derived from a relative's number, even by the source, hides the real person unless the relative is a
         // twin.

@@ -8,8 +8,9 @@ use super::{
 };
 
 impl Engine {
-    /// Merges `person` with each of the currently ranked candidates that matches now that a record has added new data. A
-    /// candidate with a different valid ID number may be sent to review instead.
+    /// Merges `person` with each candidate in `self.ranking` that is now a sure match, after a record has added data to
+    /// `person`. A candidate with a different valid ID number is never merged. That pair gets a review instead, if all other
+    /// evidence says that they are one person.
     pub(super) fn merge_matching_candidates(&mut self, person: PersonNo) {
         let limit = self.scorer.rules.decide.compare;
         for index in 0..self.ranking.ranked.len().min(limit) {
@@ -52,9 +53,10 @@ impl Engine {
         }
     }
 
-    /// Returns whether `person` fits another candidate about as well as `chosen`, and that candidate cannot be the same person
-    /// as `chosen`. `score` compares `person` with `chosen`. More records of one twin do not show which twin a record belongs
-    /// to.
+    /// Returns whether matching `person` to `chosen` is ambiguous: another candidate in `self.ranking` fits about as well and
+    /// cannot be the same person as `chosen`. `score` compares `person` with `chosen`.
+    ///
+    /// A possible twin is a rival even with a lower score, because having more records does not make one twin the right one.
     pub(super) fn has_rival(&self, person: PersonNo, chosen: PersonNo, score: &Score) -> bool {
         let near = self.ranking.ranked.iter().take(self.scorer.rules.decide.compare).map(|near| self.root(near.person));
         near.filter(|rival| ![person, chosen].contains(rival)).any(|rival| {

@@ -31,11 +31,12 @@ pub(super) enum NearMatchClass {
 }
 
 impl Engine {
-    /// Classifies how `one` falls short of matching the person `existing`. Also returns the match score without the name,
-    /// rounded to whole bits, because a name's apparent rarity depends on how many records its bearer has.
+    /// Classifies a near match: a pair, `one` and the person `existing`, that is similar but does not score enough to link.
+    /// Returns the class and the score without the name, in whole bits. The name is left out because its apparent rarity
+    /// depends on how many records its bearer has.
     ///
-    /// Returns `None` if the two are linked anyway, or must never be: on the name alone, or against the sex, the ID number or
-    /// birth dates a generation apart. `persons` holds their engine indexes and may name the same person twice.
+    /// Returns `None` if the pair links anyway or fits no class. That includes pairs that agree only in name, conflict in sex
+    /// or ID number, or were born a generation apart. `persons` holds their engine indexes, which may be equal.
     pub(super) fn classify_near_match(
         &self,
         one: &impl HasFields,
@@ -79,8 +80,9 @@ impl Engine {
         Some((class, (score.bits - score.by_field[name]).round()))
     }
 
-    /// Cheaply checks whether the two persons behind `score` may be a near match. It excludes most housemates (different name
-    /// and birth date) and most namesakes (different birth date and home).
+    /// Cheaply checks whether two persons compared in `score` may be a near match, one that falls just short of linking. With
+    /// clearly different names they need equal birth dates, which excludes most housemates. Otherwise they need similar birth
+    /// dates or a shared home or phone, which excludes most namesakes.
     pub(super) fn may_be_near_match(&self, score: &Score) -> bool {
         let is_within = |worst: Level| self.scorer.is_within(score, Kind::Date, worst);
         if score.other_veto { is_within(0) } else { is_within(NEAR) || self.shares_home_or_phone(score) }
@@ -98,10 +100,11 @@ impl Engine {
         are_repeated && !self.scorer.agree_in_birthday(score) && !self.shares_home_or_phone(score)
     }
 
-    /// Returns whether the birth date or the home supports a match, and not just the name.
+    /// Returns whether something besides the name supports the match in `score`. `records` is the existing person's number of
+    /// records.
     ///
-    /// A merely similar date also needs a shared home, or a known person with several `records`. A different date is outweighed
-    /// only by the same name with the same house or phone.
+    /// An equal birth date is enough. A similar date also needs several `records`, or a shared home or phone. A different date
+    /// needs an identical name and the same house or phone. A missing date needs a shared home or phone.
     fn has_more_than_a_name(&self, score: &Score, records: u32) -> bool {
         let is = |kind: Kind, worst: Level| self.scorer.is_within(score, kind, worst);
         match self.scorer.level(score, Kind::Date) {

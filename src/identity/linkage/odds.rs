@@ -37,9 +37,10 @@ struct LabelledSamples {
 }
 
 impl Engine {
-    /// Merges each person who has no ID number into a nearly matching person, if the file's records with ID numbers show that
-    /// this kind of near match is almost always right. `persons` has the person of each record, and `near` the scores of all
-    /// similar pairs.
+    /// Merges persons without an ID number into persons whom they nearly match. Each kind of near match is first tested on the
+    /// file's records that have ID numbers, and is used only if it is almost always right there.
+    ///
+    /// `persons` has the person of each of `records`, and `near` the scores of all similar pairs.
     pub(super) fn link_by_odds(&mut self, records: &[Record], persons: &[PersonNo], near: &PairScores) {
         let Some(number) = self.scorer.number else { return };
         let is_numberless = |(record, _): &(&Record, &PersonNo)| record.values[number].as_ref().is_none_or(is_no_number);
@@ -113,8 +114,9 @@ impl Engine {
         trials
     }
 
-    /// Returns the best match for `person` among `near`, if its score reaches the threshold of its class and no other
-    /// candidate comes close.
+    /// Returns the highest-scoring candidate in `near` for merging with `person`. Returns `None` if another candidate scores
+    /// about as well or may be its twin, or if its score is below the entry in `thresholds` for its kind of near match. A kind
+    /// without an entry never matches.
     fn best_near_match(
         &self,
         person: PersonNo,
@@ -149,11 +151,12 @@ impl LabelledSamples {
         }
     }
 
-    /// Returns, for each class of near match, the score threshold in bits at which right links outweigh the cost of wrong ones
-    /// the most. Classes where linking does not pay are omitted.
+    /// Returns the minimum score, in bits, at which to link each class of near match. It is chosen from the trial matches to
+    /// maximise right links minus the cost of wrong links. Classes with no net gain are omitted.
     ///
-    /// `linked` and `alone` count the records without an ID number that are already linked and still unlinked. Only the former
-    /// resemble the samples compared with their own person, and only the latter can be new persons.
+    /// `linked` and `alone` count the records without an ID number that are already linked and still unlinked. `linked` weights
+    /// the right links, because only those records resemble trials against their own person. `alone` weights the wrong links,
+    /// because only those records can be new persons.
     #[allow(clippy::cast_precision_loss, reason = "shares need no more than six digits")]
     fn link_thresholds(self, linked: usize, alone: usize) -> FxHashMap<NearMatchClass, f32> {
         let gain = linked as f32 / self.own.max(1) as f32;

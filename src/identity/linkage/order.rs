@@ -66,21 +66,20 @@ impl<'a> Claims<'a> {
         Some((record.strong(self.number)?, self.name(record).map_or(0, sorted)))
     }
 
-    /// Returns the hash of the record's ID number if that number probably belongs to someone with another name, judging by the
-    /// rest of the file.
+    /// Returns the hash of the record's ID number if the rest of the file suggests that the number belongs to someone with
+    /// another name, otherwise `None`. A 15-digit number has the same hash as its 18-digit form.
     ///
-    /// A 15-digit number has the same hash as its 18-digit form. A number of class `Odd` is excluded, because the birth date
-    /// next to it shows who else is meant.
+    /// A number of class `Odd` gives `None`, because the record's birth date already shows that it describes someone else.
     fn foreign_number(&self, record: &Record) -> Option<u64> {
         let number = record.values[self.number?].as_ref().filter(|given| given.is_good_number())?.term();
         (self.owner.get(&number)?.1 != self.name(record).map_or(0, sorted)).then_some(number)
     }
 
-    /// Returns whether to link a record last because its ID number probably belongs to another name. By then it is clear
-    /// whether the name is a typo or the number is a sibling's.
+    /// Returns whether to link `record` after all others, because its ID number probably belongs to someone with another name.
+    /// By then it is clear whether the name is a typo or the number is a sibling's.
     ///
-    /// The record does not wait if the owner's name is less complete, because that name would meanwhile attract a twin or the
-    /// children of other fathers.
+    /// Returns false if the owner's name is only a less complete form of this record's name. On its own, that name would
+    /// attract the records of a twin or of other fathers' children.
     fn should_link_last(&self, record: &Record) -> bool {
         let Some(number) = self.foreign_number(record) else { return false };
         let (Some(name), Some(owners)) = (self.name(record), self.spellings.get(&number)) else { return true };
@@ -101,10 +100,11 @@ fn is_less_complete(short: &Value, whole: &Value) -> bool {
     !is_partial_name(whole) && (is_shortened || is_partial_name(short) && level.is_none_or(|level| level <= DROPPED))
 }
 
-/// Returns the record indexes in the order in which to link them.
+/// Returns the indexes of `records` in the order in which to link them, most reliable first.
 ///
-/// Strong ID numbers come first, the best supported first. Then come records with a home, with an undamaged number, and with
-/// more fields. Ties are broken by a content hash and finally by record ID, so the input order does not matter.
+/// Records with a valid ID number come first, ordered by how well the file supports that number. Within that order, records
+/// with a home, an undamaged number and more fields come earlier. Ties are broken by a content hash and then by record ID, so
+/// the input order does not matter.
 pub(super) fn order(rules: &Rules, raws: &[RawRecord], records: &[Record]) -> Vec<usize> {
     let name = rules.of_kind(Kind::Name);
     let claims = Claims::of(rules, records);

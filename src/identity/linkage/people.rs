@@ -29,8 +29,8 @@ pub struct Person {
 }
 
 impl Person {
-    /// Returns the person's weakly linked records, which are scored again when new data arrives in case they belong to someone
-    /// else. Empty if there are too many.
+    /// Returns the person's records that may still move to someone else, to be scored again when new data arrives. Returns none
+    /// if there are more than `MAX_RESCORED`.
     pub(super) fn records_to_rescore(&self) -> &[Arc<Record>] {
         if self.movable.len() > MAX_RESCORED { &[] } else { &self.movable }
     }
@@ -62,8 +62,9 @@ impl NumberDigest {
     const NONE: Self = Self(0);
     const SEVERAL: Self = Self(1);
 
-    /// Reduces a person's strong ID numbers to a 32-bit digest for a quick conflict check. Several numbers, or a number of
-    /// another document type, give `SEVERAL`, which forces a full comparison, because not all document numbers conflict.
+    /// Reduces a person's strong (reliable) ID numbers to a 32-bit digest for a quick conflict check. No number gives `NONE`.
+    /// Several numbers, or a document other than a resident ID, give `SEVERAL`. That forces a full comparison, because not all
+    /// document numbers conflict.
     fn of<'v>(mut numbers: impl Iterator<Item = &'v Value>) -> Self {
         match (numbers.next(), numbers.next()) {
             (None, _) => Self::NONE,

@@ -76,7 +76,8 @@ impl Key {
         serde_json::from_value(published).ok().map(Self)
     }
 
-    /// Returns whether this key may verify a token with this algorithm and key ID.
+    /// Returns whether this key may verify a token signed with `algorithm`: an RSA key for RS256, or a P-256 key for ES256. Any
+    /// use or algorithm that the key declares must agree, and the key must have the ID `key_id` if the token names one.
     fn fits(&self, algorithm: Algorithm, key_id: Option<&str>) -> bool {
         let has_matching_type = match &self.0.algorithm {
             AlgorithmParameters::RSA(_) => algorithm == Algorithm::RS256,

@@ -75,8 +75,8 @@ async fn consume_totp_step(store: &Store, name: &str, verified_hash: &str, step:
     if is_used { Ok(()) } else { Err(login_error()) }
 }
 
-/// Changes the user's own password and ends their other sessions. The TOTP secret stays. `who` is the account name and the
-/// current session ID.
+/// Changes the password of the account `name` to `new`, after verifying the `old` password and the TOTP `code`. Ends all of the
+/// account's sessions except `session_id`. The TOTP secret is unchanged. Fails if `new` equals `old`.
 ///
 /// # Errors
 /// The old password or the code is wrong, the new password is invalid, or the database failed.

@@ -96,7 +96,8 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     Ok(mark_paginated(lang, agreement_changes::table(console, lang, page, &changes), change_total))
 }
 
-/// Adds the table of logins, which is the page's third table.
+/// Adds the table of console logins that match `filter` to the audit log page, newest first. It must be the page's third table,
+/// because it uses that table's paging parameters.
 async fn logins_table(console: &Console, viewer: &Viewer, filter: &AuditFilter, page: Page) -> Result<Page, db::Error> {
     let (lang, (found, total)) = (viewer.lang, rows(&console.hub.store, viewer, filter, 2).await?);
     let row = |one: &AuditRow| {

@@ -35,8 +35,8 @@ pub(in super::super) async fn books(State(console): State<Arc<Console>>, viewer:
     show(&viewer, page.await.map_err(|error: db::Error| error.fault()))
 }
 
-/// Adds to `page` the table of partners with deliveries that count as delivered but are still unfetched, with their number and
-/// the age of the oldest.
+/// Adds to `page` the table of partners that have not yet fetched some of their deliveries, although the hub counts these as
+/// delivered. Each row has the number waiting and the age of the oldest.
 fn waiting(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapshot) -> Page {
     let row = |partner: &Partner| {
         let pickup = snapshot.pickups.get(&partner.slug).filter(|pickup| pickup.waiting > 0)?;

@@ -98,8 +98,8 @@ pub(in super::super) async fn show_approved(
     show(&form.viewer, page.await)
 }
 
-/// Loads up to `limit` of the oldest dead letters that match `filter` and were created by `until`, in Unix milliseconds.
-/// Without that cutoff, newer dead letters would move up as older ones are replayed or discarded.
+/// Loads up to `limit` of the oldest dead letters that match `filter`, omitting any created after `until` (Unix milliseconds).
+/// Without that cutoff, newer dead letters would enter the result as older ones are replayed or discarded.
 async fn oldest(store: &Store, filter: Filter, limit: i64, until: i64) -> Result<Vec<Summary>, Fault> {
     let mut dead_letters =
         dead_letters::list(store, &Filter { limit: limit.min(MAX_RECORDS), ..filter }).await.map_err(|error| error.fault())?;

@@ -98,8 +98,8 @@ async fn decisions_page(console: &Console, viewer: &Viewer, before: i64) -> Resu
     Ok(page.with(view::Part::Link { text, href: format!("/console/changes?before={older}") }))
 }
 
-/// Returns the label of the identity decision in an audit log entry's `body` and the URL where it can be changed, or `None` for
-/// decisions that are not listed. A decision about who owns a resident ID number links to its review task, which no other list
+/// Returns the label and console URL for the identity decision in an audit log entry's `body`. Returns `None` unless it is a
+/// merge, split, undo or ruling on who owns a resident ID number. Such a ruling links to its review task, which no other list
 /// shows.
 fn decision_link(lang: Lang, body: &Value) -> Option<(&'static str, String)> {
     let are_two = body["persons"][0] != body["persons"][1];

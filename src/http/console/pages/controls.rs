@@ -31,9 +31,10 @@ fn page_url(subject: PauseTarget, slug: &str) -> String {
     format!("/console/{}s/{slug}", subject.as_str())
 }
 
-/// Returns whether a source's last poll failed or it was skipped at startup. A manual poll cancels the backoff after a
-/// rejected login, so each click would retry the wrong password. This reads the database, because another process may poll
-/// the source and the dashboard snapshot is seconds old.
+/// Returns whether the source system `slug` failed its last poll or was skipped at startup. Such a source must not be polled
+/// manually: that cancels the backoff, so each click would retry a wrong password.
+///
+/// Reads the database, because another process may poll the source and the dashboard snapshot is seconds old.
 async fn is_failing(store: &Store, slug: &str) -> Result<bool, Fault> {
     adapter::repository::polling::latest_poll_failed(store, slug).await.map_err(|error| error.fault())
 }

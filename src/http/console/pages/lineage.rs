@@ -102,7 +102,8 @@ fn field(console: &Console, text: &str) -> String {
     }
 }
 
-/// Returns the Chinese description of a source field that is not mapped to a dataset field.
+/// Translates the data catalogue's English note on why a source field has no dataset field, such as `not mapped` or `ignored`,
+/// into Chinese.
 fn unmapped_field_label(text: &str) -> &'static str {
     match text {
         "not mapped" => "未接入",

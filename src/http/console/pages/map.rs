@@ -76,9 +76,10 @@ static OTHERS: LazyLock<Vec<(String, String)>> = LazyLock::new(|| {
     all.filter(|(digits, _)| COUNTIES.iter().all(|county| county.digits != *digits)).collect()
 });
 
-/// Returns map tiles, in rows below the county grid, for the divisions in [`OTHERS`] whose code satisfies `is_wanted`. An empty
-/// row keeps them from looking like the south of the province. A new county code is not merged into the old code's tile,
-/// because lists and permissions go by code.
+/// Returns map tiles for the divisions in [`OTHERS`], which have no position on the county grid, if their code satisfies
+/// `is_wanted`. They go below the grid, after an empty row so that they do not look like the province's south.
+///
+/// A county's new and old codes get separate tiles, because lists and permissions use the code.
 fn extra_tiles(is_wanted: impl Fn(&str) -> bool) -> Vec<County> {
     let wanted = OTHERS.iter().filter(|(digits, _)| is_wanted(digits));
     let county = |(index, (digits, name)): (i32, &(String, String))| County {

@@ -115,7 +115,7 @@ fn storage_table(lang: Lang, page: Page, usage: &BTreeMap<String, StorageUsage>)
     page.table_or(lang.t("存储用量", "Storage usage"), &heads.split('|').collect::<Vec<_>>(), rows, "")
 }
 
-/// Formats a byte count in the largest unit that it fills.
+/// Formats a byte count as B, KB, MB, GB or TB, using powers of 1,024. For example, 1,536 becomes `1.5 KB`.
 fn size(bytes: i64) -> String {
     let units = [(1 << 40, "TB"), (1 << 30, "GB"), (1 << 20, "MB"), (1 << 10, "KB")];
     match units.iter().find(|(unit, _)| bytes.abs() >= *unit) {

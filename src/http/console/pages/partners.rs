@@ -86,7 +86,8 @@ fn days(left: i64) -> Cell {
     Cell::count(left).with_style(if left < SOON_DAYS { "number bad" } else { "number" })
 }
 
-/// Formats an agreement's fields for display, from pairs of dotted path and masking form.
+/// Formats the fields that a data sharing agreement covers as one line, each with its masking form in brackets. `listed` yields
+/// each field's dotted path in `dataset` and its masking form, such as `hashed`.
 pub(super) fn fields<'a>(
     console: &Console,
     lang: Lang,

@@ -57,8 +57,8 @@ impl Payload {
         }
     }
 
-    /// Formats the payload as JSON, with all values masked unless `plain` is set. `declared` lists the field names that the
-    /// adapter declares.
+    /// Formats the payload as indented JSON, with its values masked unless `plain` is set. Masking also hides field names that
+    /// look like data, except those in `declared`, the names that the adapter declares.
     pub fn text(&self, plain: bool, declared: &[String]) -> String {
         let value = if plain {
             serde_json::from_slice(&self.bytes).ok()
@@ -87,9 +87,10 @@ impl Payload {
     }
 }
 
-/// Loads every body that the hub still stores for `event`, with the source's data first: dead letters, the record's latest
-/// version, the fields kept for supervision rules, and delivered copies. `object` identifies the record across versions, and is
-/// derived from `steps` if empty.
+/// Loads all stored copies of the data of `event`: dead letters, the record's latest version, the fields kept for supervision
+/// rules, and the copies delivered to partners. Source data comes before partners' copies.
+///
+/// `object` is the ID that all versions of the record share. If empty, it is derived from `steps`.
 pub(super) async fn load_payloads(
     console: &Console,
     event: &str,

@@ -231,8 +231,9 @@ fn lines(console: &Console, lang: Lang, step: &TraceStep) -> Vec<String> {
     lines
 }
 
-/// Formats the withdrawal lines for a trace step's `detail`: the partners from which this record withdrew an earlier version,
-/// or that the delivery is itself a withdrawal notice. `receiver` maps a partner's slug to its name.
+/// Returns the display lines about withdrawals in a record's trace step `detail`. A withdrawal tells a partner that its
+/// agreement no longer covers a record that it received. There is one line per such partner, and one if this delivery is itself
+/// a withdrawal. `receiver` maps a partner's slug to its name.
 fn withdrawals(lang: Lang, detail: &Value, receiver: impl Fn(&str) -> String) -> Vec<String> {
     let lines = detail["withdrawn"].as_object().into_iter().flat_map(serde_json::Map::keys);
     let lines = lines.map(|slug| format!("{}{}", lang.t("撤回此前推送的数据：", "withdrawn from "), receiver(slug)));

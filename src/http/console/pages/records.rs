@@ -99,8 +99,9 @@ pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -
     show(viewer, Ok(page.note_limit_if(lang, is_truncated)))
 }
 
-/// Finds the verifications, alerts, disputes, disasters, disaster reports and citizen file that `number` identifies and the
-/// viewer may see. The results show no personal data, and the citizen file writes its own audit log entry.
+/// Returns links to the items other than records that have the ID `number`: verifications, alerts, disputes, disasters,
+/// disaster reports, or a citizen's file. Only items that the viewer may see are included. The links show no personal data, and
+/// opening a citizen's file is audited separately.
 async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<NumberMatch>, Error> {
     let store = &console.hub.store;
     let mut found = by_number::find(store, viewer, number).await?;

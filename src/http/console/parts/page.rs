@@ -83,9 +83,11 @@ impl Page {
         self.with(Part::Table(Table { caption: caption.to_owned(), heads, rows, none: none.to_owned(), ..Table::default() }))
     }
 
-    /// Marks the page's last table as already searched by the database. If `rows` is `Some`, it is the total row count and the
-    /// table holds only the requested page. Otherwise the table holds all search results. `unsortable` lists the unsortable
-    /// columns, and `search_hint` describes what can be searched.
+    /// Marks the page's last table as already filtered by a database search.
+    ///
+    /// If `rows` is `Some`, it is the total number of matches, and the table holds only the requested page. With `None`, the
+    /// table holds all matches. `unsortable` has the indexes of columns that cannot be sorted, and `search_hint` tells the user
+    /// what can be searched.
     pub fn queried_in_database(mut self, rows: Option<usize>, unsortable: &'static [usize], search_hint: &'static str) -> Self {
         if let Some(Part::Table(table)) = self.parts.last_mut() {
             (table.of, table.is_filtered, table.unsortable, table.finds) = (rows, true, unsortable, search_hint);

@@ -298,8 +298,9 @@ pub async fn delete_other_sessions(tx: &mut Tx, name: &str, kept_id: &str) -> Re
     tx.execute(sql, &[name.into(), kept_id.into()]).await.map(drop)
 }
 
-/// Deletes the console sessions with the OIDC session ID `sid`, and those without a `sid` of the user `origin` (the hash of
-/// issuer and subject). If `sid` is empty, deletes all of that user's sessions. Returns the number deleted.
+/// Deletes console sessions after an OIDC logout, and returns how many. Deletes those with the provider's session ID `sid`,
+/// plus the user's sessions that have no such ID. If `sid` is empty, deletes all of the user's sessions. `origin` identifies
+/// the user, as the hash of issuer and subject.
 pub async fn end_provider_sessions(store: &Store, sid: &str, origin: &str) -> Result<u64, Error> {
     // The identity's sessions without a `sid` end too, because any of them could be the one meant.
     let sql = "DELETE FROM console_session WHERE ($1 <> '' AND sid = $1) OR ($2 <> '' AND ($1 = '' OR sid = '') AND name IN \

@@ -148,9 +148,11 @@ impl LoadedTls {
         self.identity.flaw(files).or_else(|| self.client_cas.damaged.clone())
     }
 
-    /// Reads the TLS files again, and returns the resulting configuration and the errors of rejected files, whose old contents
-    /// stay in use. The server certificate and the client CAs are evaluated separately, because a certificate issued in advance
-    /// may wait for weeks while a CA needs removing.
+    /// Reads the TLS files again, and returns the resulting configuration with an error for each rejected file. A rejected
+    /// file's old contents stay in use.
+    ///
+    /// The server certificate and the client CAs are accepted independently, so that a certificate that is not valid yet does
+    /// not delay the removal of a CA.
     pub fn reload(&self, files: &Tls) -> (Self, Vec<Fault>) {
         let mut faults = Vec::new();
         let identity = prefer_usable(&self.identity, ServerIdentity::read(files), |identity| identity.flaw(files), &mut faults);

@@ -70,8 +70,9 @@ impl<'a> Batch<'a> {
         Decision { person: linked.person, evidence, created, remarks }
     }
 
-    /// Moves the uncertain matches that the matching engine has collected into this batch's pending review tasks. Returns the
-    /// data quality remarks that apply to the current record, which exclude those from reconsidering earlier matches.
+    /// Moves the matching engine's uncertain matches into this batch's pending review tasks. Returns their distinct reasons, to
+    /// be attached to the current record as data quality remarks. Reasons that arose from rechecking earlier records' matches
+    /// are not returned.
     pub(super) fn collect_reviews(&mut self, assertion: Assertion<'a>, statement: &Arc<Statement>) -> Vec<&'static str> {
         let mut remarks = Vec::new();
         for Question { reason, from_reconsideration: is_second_thought, person, other, score } in
@@ -87,9 +88,10 @@ impl<'a> Batch<'a> {
         remarks
     }
 
-    /// Adds a state with a new person key for each person that the matching engine has just created. If `created`, the first is
-    /// the current record's own person, whose key is derived from the record's ID alone. The others are for records moved away
-    /// from their persons.
+    /// Adds a state and a new person key to this batch for each person that the matching engine has just created.
+    ///
+    /// `created` says that the first of them was created for the current record, so its key is derived from that record's ID
+    /// alone. The others were created for records that the engine detached from their persons.
     fn add_new_persons(&mut self, assertion: Assertion<'_>, created: bool) {
         let first = self.states.len();
         // One record can displace others repeatedly. The person and link counts make each derived key unique.

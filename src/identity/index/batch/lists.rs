@@ -11,16 +11,17 @@ impl Batch<'_> {
         self.listed.extend(listed.filter_map(|normalised| Some((normalised.event.clone(), normalised.attributes.name.clone()?))));
     }
 
-    /// Returns whether the list member in `query` is a different person from `previous`, the record stored for the same list
-    /// position, however similar they are. That holds if the previous occupant is still listed, or the two were distinguished
-    /// earlier.
+    /// Returns whether the member in `query` is a different person from `previous`, who was stored at the same position of a
+    /// member list, however similar they are. That holds if `previous` is still in the event's list, or the index already
+    /// stores the two separately. False if `query` is not from a list.
     pub(super) fn replaces_list_member(&self, query: &NormalisedQuery, statement: &Statement, previous: &LinkedRecord) -> bool {
         let is_filed = || other_name(query, previous).is_some() && self.by_reference.contains_key(&query.named_id);
         query.is_in_list && (self.is_still_listed(query, previous) || is_filed() || self.is_known_apart(statement, previous))
     }
 
-    /// Returns whether `previous`, the record stored for this member list position, cannot be the member in `query` under a
-    /// former name: the two have different ID numbers, or both are in the event's list.
+    /// Returns whether a position in a member list has certainly passed to another person, which rules out a name change. That
+    /// holds if the new member (`query`) and the stored one (`previous`) have different ID numbers, or both are in the event's
+    /// list. False if `query` is not from a list.
     pub(super) fn has_shifted(&self, query: &NormalisedQuery, statement: &Statement, previous: &LinkedRecord) -> bool {
         query.is_in_list
             && (self.engine.has_another_number(&statement.record, self.root(previous.person))
@@ -31,8 +32,9 @@ impl Batch<'_> {
         other_name(query, previous).is_some_and(|name| self.listed.contains(&(query.event.clone(), name)))
     }
 
-    /// Returns whether a known person has exactly the name and resident ID number in `statement`, while the previous occupant
-    /// of the member list position has another name and number. Twins differ in nothing else.
+    /// Returns whether the index already knows a list member (`statement`) as a different person from `previous`, who was
+    /// stored at the same list position. The holder of the member's resident ID number must have exactly the member's name, and
+    /// `previous` another name and number. Twins differ in nothing else.
     fn is_known_apart(&self, statement: &Statement, previous: &LinkedRecord) -> bool {
         let (Some(holder), Some((name, _))) = (self.holder(statement), statement.name) else { return false };
         self.person(holder).has_name(name)

@@ -121,17 +121,20 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns whether a record of `person` switched, in this batch, to a resident ID number that someone else held, the
-    /// person's records now give only that number, and `other` is not its holder. `other` is `None` if that person is not
-    /// loaded.
+    /// Returns whether a review task between `person` and `other` about an ID number is outdated, because `person` now claims a
+    /// number that `other` does not hold.
+    ///
+    /// A record of `person` must have switched in this batch to a number that someone else held, and the person's records must
+    /// contain no other number. `other` is `None` if that person is not loaded.
     pub(in crate::index) fn claims_elsewhere(&self, person: PersonNo, other: Option<PersonNo>) -> bool {
         let Some(number) = self.reclaimed.get(&self.root(person)) else { return false };
         let holder = self.by_number.get(number).map(|holder| self.root(*holder));
         self.person(person).gives_only(number) && holder != other.map(|other| self.root(other))
     }
 
-    /// Returns whether `person` holds a resident ID number, and each of the person's records marked "number belongs to someone
-    /// else" gives a different number, which is therefore a mistake.
+    /// Returns whether `person` holds a resident ID number of their own, so that their claims to other people's numbers are
+    /// mistakes. Every record of theirs that is marked "number belongs to someone else" must have a number that conflicts with
+    /// their own.
     pub(in crate::index) fn has_own_number(&self, person: PersonNo) -> bool {
         let (state, person) = (self.person(person), self.root(person));
         let is_mistaken = |sourced: &SourcedStatement| self.engine.has_another_number(&sourced.statement.record, person);

@@ -69,9 +69,9 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns whether an updated record (`previous` to `current`) keeps its resident ID number but gives a birth date a
-    /// generation apart, as when a ward enters a baby in the mother's file. Accepting the update would match the baby's other
-    /// records to the mother.
+    /// Returns whether a record update seems to describe a child under the parent's resident ID number. The number is the same
+    /// in `previous` and `current`, but the birth dates are a generation apart, as when a hospital enters a baby in the
+    /// mother's file. Accepting the update would match the baby's other records to the mother.
     fn is_child_in_parent_record(&self, assertion: Assertion<'_>, previous: &Statement, current: &Statement) -> bool {
         let is_odd_now =
             previous.number.is_some() && current.number.is_none() && assertion.attributes.number == previous.attributes.number;
@@ -89,11 +89,11 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns the engine IDs of the records of `person` that were matched through a shared home or phone, to be pinned
-    /// (protected from automatic reassignment) before the record with the attributes `previous` is updated.
+    /// Returns the engine IDs of the records that must stay with `person` when one of the person's records, with the attributes
+    /// `previous`, is updated. These are the records that were matched through a shared home or phone.
     ///
-    /// If that record reports a new home, the others still have the old one and would look like a namesake's records. The
-    /// engine treats two records with identical attributes as one, so `previous` is included if several records give it.
+    /// If the update reports a new home, they still have the old one and would look like a namesake's records. `previous`
+    /// itself is included if several records have these attributes, because the engine treats them as one.
     fn records_to_pin(&self, person: PersonNo, previous: &Statement) -> Vec<u64> {
         let is_shared = previous.record.id != 0
             && self.matching_statements(person, previous).map(|sourced| sourced.records).sum::<i64>() > 1
@@ -118,17 +118,20 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns whether the matching engine may move a record away from `person`, given its updated attributes `statement`. A
-    /// different name, or a resident ID number that may be a typo or someone else's, needs a review instead.
+    /// Returns whether the matching engine may move an updated record (`statement`) away from `person` without a review. The
+    /// name must not conflict with the person's. The record must also have either no ID number, or a clearly different one that
+    /// nobody holds under a conflicting name.
     fn may_leave(&self, statement: &Statement, person: PersonNo) -> bool {
         let agrees = |person: PersonNo| self.engine.number_trust(&statement.record, person) != NumberTrust::Clash;
         let is_own = || self.engine.has_another_number(&statement.record, person) && self.holder(statement).is_none_or(agrees);
         agrees(person) && (statement.number.is_none() || is_own())
     }
 
-    /// Decides the person of an updated record that the source system's own reference ties to `person`, which outranks other
-    /// evidence. If `number_changed` and someone else holds the new resident ID number, the two persons may be merged.
-    /// Conflicts of name or number queue a review task.
+    /// Decides which person an updated record refers to, when the source system's own ID already ties it to `person`. That ID
+    /// outranks other evidence.
+    ///
+    /// If `number_changed` and another person holds the new resident ID number, the two are merged, provided that `person` has
+    /// no number and they are compatible. Conflicting names or numbers queue a review task instead.
     fn by_reference(
         &mut self,
         assertion: Assertion<'a>,
@@ -192,8 +195,9 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Returns the ID of the review task that the stored source record with the ID `record` raises when `query` gives it a
-    /// resident ID number that its person does not hold. Returns `None` if the record is unknown or gives no such number.
+    /// Derives the ID of the review task for a changed resident ID number on the stored source record `record`. `query` is the
+    /// record's new version. Returns `None` if the record is unknown, `query` has no usable number, or the record's person
+    /// already holds that number.
     pub(in crate::index) fn renumbering_review_id(&self, query: &NormalisedQuery, record: &str) -> Option<String> {
         let (number, state) = (query.evidence()?, self.person(self.by_reference.get(record)?.person));
         let is_new_number = !state.numbers.contains(&number.hash);

@@ -22,8 +22,9 @@ pub(in crate::index) struct SurnamesByNumber {
 }
 
 impl Batch<'_> {
-    /// Starts counting surnames for the resident ID numbers that loaded persons or `statements` (incoming records' attributes)
-    /// give but do not own. Returns those numbers' hashes, so that the caller can load the surnames already stored for them.
+    /// Starts counting surnames per suspect resident ID number, to detect numbers that many persons share. A number is suspect
+    /// if it is unusable as evidence or held by someone else. Checks the loaded persons and `statements` (incoming records'
+    /// attributes). Returns the numbers' hashes, so that the caller can load their stored surnames.
     pub(in crate::index) fn track_unowned_numbers<'s>(&mut self, statements: impl Iterator<Item = &'s Statement>) -> Vec<String> {
         let is_anothers = |statement: &Statement| {
             let named = self.holder(statement).zip(statement.name);
@@ -49,9 +50,9 @@ impl Batch<'_> {
         counts
     }
 
-    /// If a record being stored gives a resident ID number that is not its own, counts its surname for that number and queues
-    /// the pair for writing. This detects numbers that many persons share. `is_doubted` says that someone else holds the
-    /// number.
+    /// Counts the surname in a record's attributes (`statement`) against its resident ID number, to detect numbers that many
+    /// persons share. A new pair is queued for writing. Does nothing unless someone else holds the number (`is_doubted`) or it
+    /// is unusable as evidence of identity.
     pub(super) fn count_surname(&mut self, statement: &Statement, is_doubted: bool) {
         let Some((hash, term)) = self.unowned_number(statement, is_doubted) else { return };
         let Some(first) = surname(&self.context.rules, &statement.record) else { return };
@@ -62,9 +63,9 @@ impl Batch<'_> {
         }
     }
 
-    /// Returns the keyed hash and the matching engine's term for the resident ID number in `statement`, if someone else holds
-    /// it (`is_doubted`) or it is not evidence of identity. Returns `None` otherwise, and for a newborn's number, which is
-    /// known to be the mother's.
+    /// Returns the resident ID number in `statement` if it does not identify the record's person: someone else holds it
+    /// (`is_doubted`), or it is unusable as evidence. The result is the number's keyed hash and its hash in the matching
+    /// engine. Returns `None` otherwise, and for a newborn's number, which is known to be the mother's.
     fn unowned_number(&self, statement: &Statement, is_doubted: bool) -> Option<(String, u64)> {
         if statement.number.is_some() && !is_doubted {
             return None;

@@ -63,8 +63,8 @@ pub async fn one(store: &Store, key: &str) -> Result<Option<Household>, Error> {
     Ok(Some(household))
 }
 
-/// Adds a row's person and source system to `household`, unless already present. Rows of the latest family description come
-/// first, so that description sets the member's relation to the head.
+/// Adds the person in `row` to the members of `household`, and the row's source system to its systems, unless already present.
+/// The first row for a person sets their relation to the household head, so pass the newest family record's rows first.
 fn add(household: &mut Household, row: repository::ListedMember) {
     let repository::ListedMember { person_key, relation, system, .. } = row;
     if !household.members.iter().any(|member| member.person_key == person_key) {

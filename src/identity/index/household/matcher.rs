@@ -127,9 +127,11 @@ impl HouseholdMatcher {
         key
     }
 
-    /// Returns the key of the household that shares the most members with a new family, at least half of the larger group.
-    /// Returns `None` if there is none, or the family has split off from it. Only the members' own households are checked,
-    /// because a batch has thousands of others.
+    /// Returns the key of the existing household that shares the most of a new family's `members`. The shared members must be
+    /// at least half of both the family and the household. Households that the family has split off from are excluded. Returns
+    /// `None` if none qualifies.
+    ///
+    /// Only the members' own households are checked, because a batch has thousands of others.
     fn best_match(&self, members: &BTreeSet<PersonKey>, system: &System, division: &str) -> Option<String> {
         let homes = members.iter().filter_map(|member| self.homes.get(member));
         let (few, many): (Vec<_>, Vec<_>) = homes.partition(|homes| homes.len() <= MAX_HOUSEHOLDS_PER_PERSON);

@@ -32,8 +32,8 @@ pub(in crate::index) async fn load_cannot_links(
     Ok(())
 }
 
-/// Fills `batch.rejected` with the IDs of review tasks about a source record's changed ID number, where a reviewer has already
-/// rejected the new number or corrected it away.
+/// Loads the ID number changes that reviewers have already ruled out for the source records in `queries`, by rejecting the new
+/// number or correcting it to another. Stores the IDs of the corresponding review tasks in `batch.rejected`.
 pub(super) async fn load_rejected_numbers(
     tx: &mut Tx,
     context: &MatchContext,

@@ -11,8 +11,8 @@ use errors::Fault;
 use model::event::PersonKey;
 
 impl StoreIndex {
-    /// Recomputes both persons of a split from their source records. An ID number that a reviewer assigned to `kept` stays
-    /// marked as manually assigned if it moves to `new`.
+    /// Recomputes the golden records and ID numbers of `kept` and `new`, the two persons that result from a split. If an ID
+    /// number that a reviewer assigned to `kept` moves to `new`, it stays marked as manually assigned.
     pub(super) async fn rebuild_parts(&self, tx: &mut Tx, kept: &PersonKey, new: &PersonKey) -> Result<(), Fault> {
         let awarded = repository::awarded_numbers(tx, kept).await.map_err(|error| error.fault())?;
         self.rebuild(tx, &[kept, new]).await?;

@@ -35,8 +35,11 @@ impl StoreIndex {
         Ok(sides)
     }
 
-    /// Gives an ID number (by hash) that `persons` released to a waiting claimant, a person whose source records contain it.
-    /// Replaces the other claimants' review tasks with tasks against the new holder. Does nothing if the number has a holder.
+    /// Finds a new holder for an ID number that `persons` no longer hold. `number` is its hash. The number goes to a claimant
+    /// (a person whose source records contain it) if one clearly fits.
+    ///
+    /// The claimants' review tasks against the former holders are closed, and replaced by tasks against any new holder. Does
+    /// nothing if the number already has a holder.
     pub(super) async fn reassign_released_number(&self, tx: &mut Tx, persons: &[PersonKey], number: &str) -> Result<(), Fault> {
         let failed = |error: Error| error.fault();
         if self.load_number_holder(tx, number).await.map_err(failed)?.is_some() {
@@ -59,9 +62,11 @@ impl StoreIndex {
         Ok(())
     }
 
-    /// Chooses who gets a released ID number from `waiting` (former holder, claimant): the first claimant who fits the number
-    /// and claims no other. Returns `None` if nobody fits, or if claimants with different names do, because a child may have
-    /// arrived before its mother.
+    /// Chooses the new holder of an ID number that nobody holds any more. `waiting` has (former holder, claimant) pairs. Picks
+    /// the first claimant whose attributes are consistent with the number and whose records contain no other.
+    ///
+    /// Returns `None` if nobody qualifies, or if claimants with different names do, because a child's record may have arrived
+    /// before its mother's.
     fn choose_claimant(&self, number: &str, waiting: &[(&PersonKey, Arc<PersonState>)]) -> Option<PersonKey> {
         let mut engine = self.context.engine();
         let mut fitting = Vec::new();

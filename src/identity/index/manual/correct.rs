@@ -40,8 +40,9 @@ fn failed(error: Error) -> Fault {
 }
 
 impl StoreIndex {
-    /// Moves the source record under review to the holder of its new ID number, or to a new person, and updates `item` to refer
-    /// to these two persons. `despite` allows the merge even if a reviewer marked them as different.
+    /// Applies a reviewer's answer that a source record's new ID number corrects a wrong one. Moves the record to the holder of
+    /// the new number, or to a new person, and updates the person keys in the review task `item`. With `despite`, the record
+    /// joins the holder even if a reviewer marked the two as different.
     pub(in crate::index) async fn correct(&self, tx: &mut Tx, item: &mut ReviewTask, despite: bool) -> Result<(), Fault> {
         let old = record_owner(tx, &item.reference_id).await?;
         let statement = self.context.open(&item.said_id, &sealed_statement(tx, &item.said_id).await?).map_err(failed)?;
@@ -92,9 +93,9 @@ impl StoreIndex {
         }
     }
 
-    /// Reverts the rest of an ID number correction whose `split` is being undone: reopens the review task, restores the
-    /// record's earlier attributes and releases the new number. Otherwise `person` would keep that number as if it had been
-    /// accepted.
+    /// Undoes an ID number correction after its `split` was reversed: reopens the review task, restores the record's earlier
+    /// attributes, and takes the new number away from `person`. Otherwise `person` would keep that number as if a reviewer had
+    /// accepted it.
     pub(super) async fn uncorrect(&self, tx: &mut Tx, split: &Change, person: &PersonKey) -> Result<(), Fault> {
         let reopened = repository::reopen_correction(tx, split, person).await.map_err(failed)?;
         for row in reopened {
@@ -127,8 +128,9 @@ impl StoreIndex {
         repository::stated_records(tx, person).await?.into_iter().map(to_record).collect()
     }
 
-    /// Finds the person whom a corrected record should join: the holder of the ID number in `statement`, unless their names
-    /// clash. In that case returns the only claimant of the number with the same name. `None` if there is no such person.
+    /// Finds the person whom a record should join after its ID number was corrected to the one in `statement`. That is the
+    /// number's holder, unless the names conflict. If they do, it is the person with the record's name who claims only this
+    /// number. Returns `None` if nobody holds the number, or there is not exactly one such claimant.
     async fn fitting_holder(&self, tx: &mut Tx, statement: &Statement) -> Result<Option<PersonKey>, Error> {
         let Some(number) = statement.number.as_ref().map(|number| number.hash.as_str()) else { return Ok(None) };
         let Some(holder) = self.load_number_holder(tx, number).await? else { return Ok(None) };
@@ -146,8 +148,9 @@ impl StoreIndex {
         engine.number_trust(&statement.record, person)
     }
 
-    /// Returns the IDs of the records to split off: the corrected record, and the records without an ID number that were
-    /// linked because of it.
+    /// Returns the IDs of the source records that leave a person when the ID number of the record `reviewed` is corrected. They
+    /// are that record, and the records in `all` that have no ID number and were linked because of it. `statement` holds the
+    /// corrected attributes.
     fn records_to_split(
         &self,
         all: &[RecordWithStatement],

@@ -22,10 +22,10 @@ use errors::Fault;
 use model::event::PersonKey;
 
 impl StoreIndex {
-    /// Opens review tasks for `persons`, and for persons who dispute an ID number with them, if their source records contain an
-    /// ID number that they do not hold.
+    /// Opens review tasks for ID numbers that are still disputed after a decision. Checks `persons`, and everyone who disputes
+    /// a number with them, for source records with a number that the person does not hold.
     ///
-    /// A person who holds another number is included only for `judged`, the ID of the record attributes that a reviewer has
+    /// For a person who holds another number, only the record attributes with the ID `judged` are checked, which a reviewer has
     /// just ruled on.
     ///
     /// # Errors
@@ -47,11 +47,11 @@ impl StoreIndex {
         Ok(())
     }
 
-    /// Opens a review task for each person who gives `number`, paired with its holder.
+    /// Opens a review task between each of `claimants` (oldest first) and the holder of the ID number with the hash `number`.
     ///
-    /// Without a holder, each is paired with the oldest claimant, whose own task comes last, because only the first person of a
-    /// task can be assigned the number. A sole claimant gets no task: the number was found not to fit, and there is nobody to
-    /// compare with.
+    /// If nobody holds it, the others are paired with the oldest claimant. Finally the oldest gets a task against the second,
+    /// because only a task's first person can be assigned the number. A sole claimant gets no task: the number was found not to
+    /// fit, and there is nobody to compare with.
     async fn review_claimants(&self, tx: &mut Tx, number: &str, claimants: &[Arc<PersonState>]) -> Result<(), Error> {
         if let Some(holder) = self.load_number_holder(tx, number).await? {
             return self.open_reviews_with(tx, number, claimants, &holder).await;
@@ -100,8 +100,11 @@ fn doubted_numbers(state: &PersonState, judged: Option<&str>) -> Vec<String> {
     numbers.map(|number| number.hash.clone()).collect()
 }
 
-/// Returns the keys of the persons who already have an open or answered review task with `other` about this ID number.
-/// Rejecting the number for a task's first person does not make it the second person's.
+/// Returns the keys of the persons who need no new review task with `other` about the ID number `number` (a hash), because they
+/// have an open or answered one.
+///
+/// Unless `other` holds the number, a rejected task counts only for its first person. The rejection does not say that the
+/// number is the second person's.
 async fn already_reviewed(tx: &mut Tx, number: &str, other: &PersonState) -> Result<BTreeSet<String>, Error> {
     let is_holder = other.numbers.iter().any(|held| held == number);
     let rows = repository::reviewed_with(tx, &other.key, OTHER_NAME).await?;
@@ -113,8 +116,8 @@ async fn already_reviewed(tx: &mut Tx, number: &str, other: &PersonState) -> Res
     Ok(standing.map(|row| row.key).collect())
 }
 
-/// Returns whether another review must be answered first: the person holds no ID number, and one of their records has changed
-/// its number.
+/// Returns whether a review task about the claim of `claimant` to an ID number must wait for another task. It must if the
+/// claimant holds no number and has an open task about a source record that changed its number.
 async fn has_blocking_review(tx: &mut Tx, claimant: &PersonState) -> Result<bool, Error> {
     let open = repository::open_tasks(Reader::Tx(tx), [&claimant.key].into_iter().collect()).await?;
     Ok(claimant.numbers.is_empty() && open.iter().any(|row| row.reason == TWO_NUMBERS && row.fields == "[]"))

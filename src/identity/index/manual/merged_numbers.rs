@@ -11,8 +11,8 @@ use model::event::PersonKey;
 /// ID number hashes, each with its `awarded` flag (assigned by a reviewer).
 pub(super) type MergedNumbers = BTreeMap<String, i64>;
 
-/// Returns the ID numbers that the merge with ID `merge` moved and that `holder` still holds. This need not be the retired
-/// key's last merge, because undoing a split also merges.
+/// Returns the hashes of the ID numbers that the merge with ID `merge` moved and that `holder` still holds, each with its
+/// manual assignment mark. `merge` need not be the latest merge of the two persons, because undoing a split merges them again.
 pub(super) async fn moved_by_merge(tx: &mut Tx, merge: &str, holder: &PersonKey) -> Result<MergedNumbers, Error> {
     let numbers = repository::merged_numbers(tx, merge, holder).await?;
     Ok(numbers.into_iter().map(|number| (number.hash, number.awarded)).collect())

@@ -16,11 +16,11 @@ use errors::Fault;
 use model::event::PersonKey;
 
 impl StoreIndex {
-    /// Returns the IDs of the source records without a name that must move with `records` when person `key` is split. It never
-    /// returns all remaining records.
+    /// Returns the IDs of the nameless source records that must move along when `records` are split off from person `key`.
+    /// Returns none if that would leave the person without records.
     ///
-    /// A nameless record goes to the only side that has its ID number. If that is inconclusive, it moves when it or its number
-    /// came from the same merged person as `records`.
+    /// A nameless record follows its ID number if only one side of the split has that number. Otherwise it moves if it, or its
+    /// number, came from the same earlier merged person as `records`.
     pub(super) async fn nameless_records_to_move(
         &self,
         tx: &mut Tx,

@@ -67,8 +67,8 @@ pub(super) async fn close_number_review(tx: &mut Tx, pair: [&PersonKey; 2]) -> R
     versions::facts::mark_due(tx, persons).await
 }
 
-/// Returns the person's best statement (a source record's attributes) that contains the ID number with this hash. `None` if
-/// there is none, or if their records also contain another number.
+/// Returns the attributes of the person's most complete source record with the ID number whose hash is `number`. Returns `None`
+/// if no record has that number, or if any of the person's records has another number.
 pub(super) fn sole_claim<'s>(state: &'s PersonState, number: &str) -> Option<&'s Arc<Statement>> {
     state.best_statement_with(number).filter(|_| state.gives_only(number))
 }

@@ -19,13 +19,16 @@ pub(super) struct RetiredKey {
 }
 
 impl RetiredKey {
-    /// Returns whether a source record came from the person who had this retired key. The key that the record was first linked
-    /// to takes priority over the merge log, which also lists strangers' records that a split had left with the key.
+    /// Returns whether `record` came from the person who had this key before a merge retired it.
+    ///
+    /// If any record was first linked to this key, only such records count. Otherwise the merge log decides. The log is less
+    /// reliable, because it also lists other people's records that a split left under the key.
     fn has(&self, record: &SplitRecord) -> bool {
         if self.is_first { record.first_key == self.key } else { self.logged_records.contains(&record.id) }
     }
 
-    /// Returns whether source records that came from this retired person key are in `part`, and none are in `rest`.
+    /// Returns whether this key, retired by a merge, belongs to the `part` side of a split: at least one source record in
+    /// `part` came from it, and none in `rest` did.
     fn is_of(&self, part: &[SplitRecord], rest: &[SplitRecord]) -> bool {
         part.iter().any(|record| self.has(record)) && !rest.iter().any(|record| self.has(record))
     }
@@ -62,11 +65,12 @@ pub(super) fn key_to_revive(
     if first.map(|old| old.at) >= second.map(|old| old.at) { (first.map(key), None) } else { (None, second.map(key)) }
 }
 
-/// Returns the person key that the source records in `part` had before a merge, if any. Among the retired keys with records
-/// only in `part`, it is the oldest such that all records from before its merge came with one of those keys.
+/// Returns the person key that the source records in `part` had before a merge, so that a split can restore it, or `None`. The
+/// candidates are the retired keys with records in `part` and none in `rest`. The oldest candidate wins for which every record
+/// in `part` either came from a candidate or was linked after that candidate's merge.
 ///
-/// A record linked after the merge has the surviving key as its first key, whichever person it is about. So does a record
-/// linked during an earlier merge of the two, which only the merge log reveals.
+/// A record linked after the merge starts with the surviving key, whichever person it is about. So does a record linked during
+/// an earlier merge of the two, which only the merge log reveals.
 fn retired_key_of<'r>(part: &[SplitRecord], rest: &[SplitRecord], redirects: &'r [RetiredKey]) -> Option<&'r RetiredKey> {
     let candidates: Vec<&RetiredKey> = redirects.iter().filter(|old| old.is_of(part, rest)).collect();
     let came_with_keys = |record: &SplitRecord| {

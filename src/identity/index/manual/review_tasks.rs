@@ -8,10 +8,9 @@ use errors::Fault;
 use model::event::PersonKey;
 
 impl StoreIndex {
-    /// After a split, marks the person `revived` as different from everyone whom reviewers rejected as a match while `revived`
-    /// was merged into `kept` by `merge`.
-    ///
-    /// Those answers were filed under `kept`, which keeps its marks too, because the reviewer saw the records of both persons.
+    /// Copies reviewers' "different persons" marks from `kept` to `revived`, after a split has separated the two again. Only
+    /// marks made while `merge` had joined them are copied. `kept` retains its marks, because the reviewer saw the records of
+    /// both persons.
     pub(super) async fn restore_rejections(
         &self,
         tx: &mut Tx,
@@ -33,8 +32,11 @@ impl StoreIndex {
     }
 }
 
-/// For a merge that is being undone, reopens the review tasks that a reviewer answered with it and restores their records'
-/// earlier attributes. Tasks that the merge closed automatically are reopened too, or rejected if the merge answered no review.
+/// Reopens the review tasks whose answer caused the merge `change`, which is being undone, and restores their records' earlier
+/// attributes.
+///
+/// Tasks that the merge closed as a side effect are reopened too. If the merge did not come from a review answer, they are
+/// marked as rejected instead.
 pub(super) async fn reopen_answered(tx: &mut Tx, change: &Change) -> Result<(), Error> {
     repository::undo_review_sides(tx, &change.id, &change.other_key).await?;
     let answered = repository::reopen_answered_tasks(tx, &change.id).await?;

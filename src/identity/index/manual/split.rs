@@ -43,12 +43,13 @@ pub(super) struct SplitPlan<'a> {
 }
 
 impl StoreIndex {
-    /// Splits the given records from the other records of a person, and marks the two resulting persons as different.
+    /// Splits person `key` in two, separating `records` from the other source records, and marks the two persons as different.
     ///
-    /// A key that a merge had retired is revived for the records that came with it. Otherwise the larger side keeps the key.
+    /// If one side came from an earlier merge, it gets its old person key back. Otherwise the larger side keeps `key` and the
+    /// other gets a new key.
     ///
-    /// Each item of `records` is a record ID, a prefix of at least eight digits, or `system/reference`. With
-    /// `takes_nameless`, related records without a name move too, but do not affect which side gets which key.
+    /// Each item of `records` is a record ID, a prefix of at least eight digits, or `system/reference`. With `takes_nameless`,
+    /// related records without a name move too, but do not affect which side gets which key.
     ///
     /// # Errors
     /// The person or a record is unknown, one side would be empty, or the database failed.

@@ -54,8 +54,8 @@ pub async fn filed_under(store: &Store, event: &str, keys: &[String]) -> Result<
     Ok(current.into_iter().collect())
 }
 
-/// Returns the strings in an event's payload that look like a person key (a UUID). Merge and split events return none, because
-/// later changes refer to their keys as they are.
+/// Returns mutable references to the strings in an event's payload that look like a person key (a UUID). Returns none for
+/// `person.merged` and `person.split` events. Their keys must not be replaced, because later merges and splits refer to them.
 fn keys_of(event: &mut Event) -> Vec<&mut String> {
     if matches!(event.kind.as_str(), "person.merged" | "person.split") {
         return Vec::new();
@@ -74,7 +74,8 @@ fn keys_of(event: &mut Event) -> Vec<&mut String> {
 }
 
 /// Maps each (person key, event ID) in `mentions` to the key that the event should carry after later merges and splits. Omits
-/// unchanged keys, and keys that cannot be replaced safely.
+/// unchanged keys. Also omits a replacement key that was once merged away and split off without the event, because a receiver
+/// could then move the event to a namesake.
 async fn changed(store: &Store, mentions: BTreeSet<(String, String)>) -> Result<BTreeMap<(String, String), String>, Error> {
     let mut current = BTreeMap::new();
     if mentions.is_empty() {

@@ -27,8 +27,9 @@ impl RecordMark {
         record.as_bytes().first_chunk().copied().map_or(Self::NONE, Self)
     }
 
-    /// Looks for this source record in an event's `marks` (record ID prefixes). Returns this mark if it is listed, else `NONE`
-    /// if the event matched by ID number alone, else this mark if the marks are unknown. Otherwise returns `None`.
+    /// Checks whether an event was matched through this source record, given the event's `marks` (record ID prefixes). Returns
+    /// `self` if it is listed. Failing that, returns `Self::NONE` if the event was matched by ID number alone, or `self` if the
+    /// event's records are unknown. Returns `None` in all other cases.
     pub(in crate::index) fn among(self, marks: &[&str]) -> Option<Self> {
         let is_listed = |mark: &Self| marks.contains(&mark.as_str());
         [self, Self::NONE].into_iter().find(is_listed).or_else(|| marks.contains(&UNKNOWN).then_some(self))
@@ -157,11 +158,11 @@ async fn infer(
     Ok(all.map(|(event, side)| (event.to_owned(), side)).collect())
 }
 
-/// For each welfare entitlement in `versions`, returns the versions of the person record that has the same source system and
-/// source key.
+/// Finds the `person` record that belongs to each welfare entitlement in `versions`, by source system and source key, and
+/// returns its versions.
 ///
-/// One source row yields both events, and only one of them updates the person index. In other datasets, equal keys may be a
-/// coincidence.
+/// One source row yields both an entitlement event and a person event, and only one of them updates the person index. Other
+/// datasets are skipped, because equal keys there may be a coincidence.
 async fn holders(tx: &mut Tx, versions: &[FactVersion]) -> Result<Vec<ObjectVersion>, Error> {
     let mut persons = BTreeSet::new();
     for FactVersion { version, subject, .. } in versions.iter().filter(|fact| fact.dataset == "welfare-entitlement") {
@@ -171,11 +172,12 @@ async fn holders(tx: &mut Tx, versions: &[FactVersion]) -> Result<Vec<ObjectVers
     facts::related_versions(tx, &Vec::from_iter(persons)).await
 }
 
-/// Returns pairs of (ID of a business record such as a payment, index in `pair` of the person whose identity records its
-/// versions updated).
+/// Attributes business records, such as payments, to the two persons in `pair`. Returns (record ID, person index 0 or 1) pairs.
+/// A record belongs to a person if the event of one of its `versions` also updated that person's source records in the person
+/// index.
 ///
-/// A business record counts for both persons if a version names two person keys. It also does if its system has an identity
-/// record that none of `versions` updated, because that record may be in any household.
+/// It belongs to both if a version names two person keys. The same applies if its system has a source record that none of
+/// `versions` updated, because that record may be in any household.
 fn sides_by_object<'r>(
     pair: &PersonPair<'_>,
     events: &[PersonEvent],

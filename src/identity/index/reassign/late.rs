@@ -42,8 +42,9 @@ impl LookupPoint {
     }
 }
 
-/// Queues the merges and splits that affected `persons` (person keys) since `lookup`, so that they are also applied to the
-/// records now being stored. Call it last in the transaction that stores those records.
+/// Queues for reapplication the merges and splits of `persons` (person keys) that happened since `lookup`, the point when a
+/// batch of records was matched. Those changes missed the batch's records, which were not stored yet. Call it last in the
+/// transaction that stores the records.
 ///
 /// # Errors
 /// The database failed.
@@ -65,8 +66,9 @@ pub struct RetriedMention<'a> {
     pub since: i64,
 }
 
-/// For redelivered events, finds merges that may have happened since an earlier attempt sent the events with now retired person
-/// keys, and queues those merges to be published again.
+/// Queues person merges to be published again when an event is redelivered. An earlier attempt may have sent the event under a
+/// person key that a merge has since retired. `mentions` lists the persons in the redelivered events, and `lookup` is the point
+/// when this attempt matched them.
 ///
 /// # Errors
 /// The database failed.
@@ -94,8 +96,11 @@ pub async fn note_retried(tx: &mut Tx, mentions: &[RetriedMention<'_>], lookup: 
     note(tx, merges.iter().map(|merge| merge.retired_key.as_str()).collect(), LookupPoint { revision: first - 1, ..lookup }).await
 }
 
-/// Reassigns events that were stored only after their person was merged or split, working through the oldest queued notes of
-/// such cases. A note whose supervision data cannot be decrypted goes to the end of the queue, so that it blocks no others.
+/// Applies merges and splits to events that missed them because the events were stored later. Processes up to
+/// `MAX_NOTES_PER_PASS` queued cases (notes), oldest first.
+///
+/// A note whose supervision data cannot be decrypted moves to the end of the queue, so that it blocks no others, and its error
+/// is returned at the end.
 pub(crate) async fn process_notes(store: &Store, keys: &IdentityKeys) -> Result<(), Error> {
     let mut result = Ok(());
     for id in repository::due_note_ids(store, MAX_NOTES_PER_PASS).await? {

@@ -39,10 +39,11 @@ impl Answer {
 }
 
 impl StoreIndex {
-    /// Decides a review task. Accepting merges the two persons, and rejecting marks them as permanently different.
+    /// Applies a reviewer's `answer` to the review task `id`, and returns the task. Accepting merges the two persons, and
+    /// rejecting marks them as permanently different.
     ///
-    /// `stale` lists the obsolete tasks, which are never accepted along with another. With `despite`, persons that a reviewer
-    /// marked as different are merged too.
+    /// Accepting also accepts other tasks about the same ID number change, except the obsolete tasks in `stale`. With
+    /// `despite`, the persons are merged even if a reviewer marked them as different.
     ///
     /// # Errors
     /// The task is unknown or already decided, its record has changed back, the persons are marked as different, or the
@@ -98,8 +99,9 @@ impl StoreIndex {
         Box::pin(self.open_followups(tx, &item)).await.map(|()| item)
     }
 
-    /// Opens further review tasks for ID numbers that are still disputed after the answer to `item`. The answer counts as a
-    /// ruling on the source record's attributes only if `item` has no match score.
+    /// Opens further review tasks for ID numbers that are still disputed after the review task `item` was answered. A task
+    /// without a match score is about one record's attributes, so those attributes are checked even if their person holds
+    /// another number.
     async fn open_followups(&self, tx: &mut Tx, item: &ReviewTask) -> Result<(), Fault> {
         let mut persons = vec![&item.person_key, &item.other_key];
         if let Some(parted) = &item.parted {
@@ -151,8 +153,9 @@ impl StoreIndex {
         Ok(waiting.into_iter().map(|(_, one)| one).collect())
     }
 
-    /// Makes the attributes under review the source record's current ones, unless they were already in effect and a later
-    /// version has replaced them.
+    /// Makes the attributes that the review task `item` proposes the source record's current ones. Does nothing if they were
+    /// already in effect when the task opened and a later version has replaced them. That exception does not apply to a changed
+    /// or dropped ID number.
     async fn adopt(&self, tx: &mut Tx, item: &ReviewTask) -> Result<(), Error> {
         let now = decision_lock::next_timestamp(tx).await?;
         // A changed or dropped number has not been in effect since the task opened, even if the record gave it earlier.

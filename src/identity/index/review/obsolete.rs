@@ -31,7 +31,7 @@ pub enum ObsoleteReason {
 }
 
 impl ObsoleteReason {
-    /// Returns the error or warning shown to the reviewer.
+    /// Returns the error or warning that tells a reviewer why a review task is obsolete, with a hint on how to answer it.
     pub fn fault(self) -> Fault {
         match self {
             Self::ChangedBack => Fault::new(CHANGED_BACK, "the source has changed the record back to its earlier ID number")
@@ -75,8 +75,9 @@ impl OpenReview {
         !matches!(self.subject, ReviewSubject::Record)
     }
 
-    /// Returns why `record`, a later version of the source record, makes this review task obsolete, or `None` if the task still
-    /// applies. A version without any ID number does not contradict the new number.
+    /// Returns why `record`, a later version of the source record, makes this review task obsolete: it restored the earlier ID
+    /// number, or no longer has the value under review. Returns `None` if the task still applies. A task about a changed ID
+    /// number still applies if `record` has no number at all.
     pub fn obsolete_reason(&self, record: &Value) -> Option<ObsoleteReason> {
         let gives = |number: &str| has(record, &|text| normalise_number(text) == number);
         match &self.subject {
@@ -109,7 +110,9 @@ fn has(value: &Value, fits: &dyn Fn(&str) -> bool) -> bool {
 }
 
 impl StoreIndex {
-    /// Returns the open tasks that an answer to task `id` may settle, including that task.
+    /// Returns the open review tasks that an answer to task `id` may close, so that they can be checked for being obsolete:
+    /// that task, and its persons' other tasks about a changed ID number. A task with a match score is returned only if its
+    /// source record is its first person's only one.
     ///
     /// # Errors
     /// The database failed.

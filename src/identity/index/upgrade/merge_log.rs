@@ -154,8 +154,9 @@ fn change_path<'c>(changes: &'c [Change], first: &str, is_moved_by: impl Fn(&Cha
     path
 }
 
-/// Returns the merges from time `since` onwards that moved an ID number: those that moved every source record that may have
-/// introduced it. Stops at a split, after which the number may have stayed behind.
+/// Returns the merges, from time `since` onwards, that moved an ID number to another person. `sources` are the source records
+/// that may have introduced the number, and a merge counts if it moved all of them that existed then. Stops at the first split,
+/// after which the number may have stayed behind.
 fn merges_moving_number(mut sources: Vec<NumberSource<'_>>, since: i64) -> Vec<&Change> {
     if sources.iter().any(|source| source.is_first) {
         sources.retain(|source| source.is_first);

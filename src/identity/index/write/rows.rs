@@ -46,8 +46,9 @@ pub(super) fn statements<'b>(batch: &'b Batch<'_>, context: &MatchContext) -> Re
     distinct.into_iter().map(|(id, statement)| Ok(NewStatement { id, sealed: context.seal(&statement.attributes)? })).collect()
 }
 
-/// Returns the rows that link the batch's source records to persons: for already stored records if `is_known`, otherwise for
-/// new ones. A record that appears twice in the batch is inserted by its first link and updated to its last attributes.
+/// Builds the database rows that link the batch's source records to persons. With `is_known`, these are updates of stored
+/// records, and otherwise inserts of new records. A new record that appears twice in the batch gets both: an insert for its
+/// first version and an update to its last.
 pub(super) fn links<'b>(batch: &'b Batch<'_>, is_known: bool) -> Vec<RecordLink<'b>> {
     let wanted = batch.links.iter().filter(|link| link.is_known == is_known);
     let last: BTreeMap<&str, &Link<'_>> = wanted.map(|link| (link.assertion.id, link)).collect();
@@ -64,8 +65,8 @@ pub(super) fn links<'b>(batch: &'b Batch<'_>, is_known: bool) -> Vec<RecordLink<
     rows.collect()
 }
 
-/// Returns the history rows for each version of a source record's attributes in the batch. For repeated attributes the first
-/// event counts.
+/// Builds a history row for each version of a source record's attributes in the batch. If a record repeats the same attributes,
+/// the row of the first event comes first and is the one that is stored.
 ///
 /// A version superseded within the batch is dated one millisecond earlier, because undoing a review answer finds the latest
 /// version by time alone.

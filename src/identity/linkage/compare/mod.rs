@@ -46,7 +46,8 @@ pub fn compare(kind: Kind, one: &Value, other: &Value) -> Option<Level> {
     }
 }
 
-/// Returns whether two text values are similar enough to count as swapped between two fields.
+/// Returns whether two values are both text and are equal or closely similar. It is used to recognise values that were swapped
+/// between two fields.
 pub fn is_near(one: &Value, other: &Value) -> bool {
     matches!((one, other), (Value::Text(one), Value::Text(other)) if text::texts(one, other) <= text::CLOSE)
 }

@@ -82,8 +82,9 @@ pub(super) fn compare(one: &Name, other: &Name) -> Option<Level> {
     level.max(as_a_relative(one, other)).max(as_a_relative(other, one))
 }
 
-/// Checks whether `long` is a different spelling of `short` followed by a kinship term, and so names a relative. Returns the
-/// low similarity level that this implies, the same as after an identical spelling, or `None` if it is not.
+/// Returns a low similarity level if `long` seems to name a relative of `short`: it is a different spelling of `short` followed
+/// by a kinship term, such as 之子 (son of). Returns `None` otherwise, including when `long` starts with exactly `short`. The
+/// level is the same as it would be with an identical spelling.
 fn as_a_relative(short: &Name, long: &Name) -> Option<Level> {
     let (name, rest) = long.split_after_prefix(short).filter(|_| !long.chars.starts_with(&short.chars))?;
     let is_hint = matches!(rest, ['子' | '女', ..])
@@ -215,7 +216,9 @@ fn of_two_lengths(one: &Name, other: &Name) -> Option<Level> {
     Some(by_surname(one, other))
 }
 
-/// Returns the similarity level when the longer name starts with the shorter one.
+/// Returns the similarity level of two names, where `long` must start with `short`. The extra characters decide. A kinship term
+/// suggests a relative and rates low. A repetition, an omitted clan name or truncation by a narrow column rates as a shortened
+/// form of the same name.
 fn compare_with_suffix(short: &Name, long: &Name) -> Level {
     let length = short.chars.len();
     match &long.chars[length..] {
@@ -246,12 +249,12 @@ fn missing_one(missing: char) -> Level {
     if missing != WILD && is_rare(missing) { HOMOPHONE } else { DROPPED }
 }
 
-/// Returns the similarity level of `short`, a name with a placeholder for unreadable characters, and a longer name. Returns
-/// `None` if there is no placeholder or the surrounding characters sound different.
+/// Compares `short`, a name with a placeholder for unreadable characters, with the longer name `long`. Returns `None` if there
+/// is no placeholder, or `long` does not fit the characters around it.
 ///
-/// A placeholder may stand for two characters. It may stand for more if it is not at the end or the long name has several
-/// parts, but then too little is left to compare (`Some(None)`). At the end of a short name, more characters would be a kinship
-/// term.
+/// Returns `Some(Some(level))` if the placeholder stands for two characters and at least two others match. Returns `Some(None)`
+/// if the names fit but too little is left to compare. A trailing placeholder cannot stand for more than two characters, which
+/// would be a kinship term, unless `long` has several parts.
 fn compare_around_placeholder(short: &Name, long: &Name) -> Option<Option<Level>> {
     let gap = short.chars.iter().zip(&short.sounds).position(|(c, sound)| *c == WILD && !is_pinyin(*sound))?;
     let after_gap = short.chars.len() - gap - 1;

@@ -49,7 +49,8 @@ fn of_two_days(one: PartialDate, other: PartialDate) -> Level {
     }
 }
 
-/// Returns whether two year-only dates are more than two years apart.
+/// Returns whether two imprecise dates are more than two years apart. A date is imprecise if it has no day, or is the
+/// placeholder 1 January or 1 July.
 ///
 /// One wrong digit is not a typo here: 1941 and 1981 are father and son, and 1952 and 1955 are brothers or namesakes. An
 /// estimated age is off by less.
@@ -57,14 +58,15 @@ fn are_years_apart(one: PartialDate, other: PartialDate) -> bool {
     one.is_vague() && other.is_vague() && one.year.abs_diff(other.year) > 2
 }
 
-/// Returns whether the months of two dates are more than two apart, the most by which the lunar and solar calendars differ.
-/// January and July in a vague date may be placeholders and are ignored.
+/// Returns whether the month numbers of two dates differ by more than two, the most by which the lunar and solar calendars
+/// differ. Returns false if a month is unknown or may be a placeholder: January or July with no day or with day 1.
 fn are_months_apart(one: PartialDate, other: PartialDate) -> bool {
     let has_real_month = |day: PartialDate| (1..=12).contains(&day.month) && !(day.is_vague() && matches!(day.month, 1 | 7));
     has_real_month(one) && has_real_month(other) && one.month.abs_diff(other.month) > 2
 }
 
-/// Returns whether two dates may be an inexact lunar and solar pair, or the same birthday in a nearby year.
+/// Returns whether two dates may be the same birthday, recorded inexactly. They may have the same month and day, up to two
+/// years apart. Or one may be a lunar date: they are at most `MAX_LUNAR_OFFSET_DAYS` apart, or two months if a day is unknown.
 fn is_near(one: PartialDate, other: PartialDate) -> bool {
     let is_close =
         || one.date().zip(other.date()).is_some_and(|(one, other)| (one - other).whole_days().abs() <= MAX_LUNAR_OFFSET_DAYS);
@@ -103,8 +105,9 @@ pub(super) fn addresses(one: &Address, other: &Address) -> Option<Level> {
     }
 }
 
-/// Returns the similarity level of two addresses in the same house, or in the same village or street. Returns `None` if they
-/// share neither. If a house number is missing, `near` must confirm that they are in the same area.
+/// Returns the similarity level of two nearby addresses: 1 (`door`) for the same house, or 2 (`place`) for the same village or
+/// street when a house number is missing. Level 2 requires `near`, which says that they are in the same area. Returns `None`
+/// otherwise, including for two different houses in one street.
 fn in_one_place(one: &Address, other: &Address, near: bool) -> Option<Level> {
     let meet = |left: Site, right: Site| match () {
         () if left.place == 0 || left.place != right.place => None,

@@ -27,9 +27,9 @@ pub(super) async fn load_visible(console: &Console, viewer: &Viewer, id: &str) -
     if viewer.sees(&task.division) || is_delegated { Ok(task) } else { Err(not_found()) }
 }
 
-/// Returns whether the viewer may act on a supervision alert that the division `owner` is responsible for. An alert assigned to
-/// the prefecture or province may be about the county itself, as with rule R10. The county can then only view it, until it is
-/// delegated there.
+/// Returns whether the viewer may act on a supervision alert assigned to the division `owner`. Always true unless `owner` is a
+/// prefecture or the province. In that case the viewer's division must cover `owner` or `delegated_to`, because the alert may
+/// be about the county itself, as with rule R10.
 pub(super) fn is_in_charge(viewer: &Viewer, owner: &str, delegated_to: &str) -> bool {
     let is_above_counties = matches!(division::stem(owner).len(), 2 | 4);
     !is_above_counties || viewer.sees(owner) || viewer.sees(delegated_to)

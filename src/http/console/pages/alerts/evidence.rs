@@ -87,9 +87,10 @@ fn version(console: &Console, lang: Lang, alert: &AlertOrigin, event: &str) -> S
     }
 }
 
-/// Prepends a deletion notice to an evidence record's display `lines` if `deleted_on` is `Some`. The supervision rules keep a
-/// deleted record's last version, and a finished alert still refers to it, so it must not look current. The date is shown
-/// unless empty, because an alert may depend on it.
+/// Prepends a "deleted by the source" notice to the display `lines` of an alert's evidence record, if `deleted_on` is `Some`. A
+/// non-empty date is shown too, because the alert may depend on it.
+///
+/// A closed alert still refers to a deleted record's last version, which must not look current.
 fn with_deletion_notice(lang: Lang, mut lines: Vec<String>, deleted_on: Option<&str>) -> Vec<String> {
     if let Some(day) = deleted_on {
         if !day.is_empty() {
@@ -100,8 +101,8 @@ fn with_deletion_notice(lang: Lang, mut lines: Vec<String>, deleted_on: Option<&
     lines
 }
 
-/// Replaces the record link of an evidence timeline step with a notice unless `is_visible`, which says that the viewer may see
-/// the record's division. A delegated alert may rest on another county's record, whose masked values are still shown.
+/// Removes the record link from a step of an alert's evidence timeline and adds an "outside your division" notice, unless
+/// `is_visible` is true. The masked values stay. This happens when a delegated alert is based on another county's record.
 fn restrict_to_division(lang: Lang, mut step: Step, is_visible: bool) -> Step {
     if !is_visible {
         step.href.clear();

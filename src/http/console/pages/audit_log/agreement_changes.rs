@@ -57,8 +57,8 @@ fn partner<'a>(lang: Lang, slug: &'a str, name: Option<&'a str>) -> &'a str {
     lang.t(name.unwrap_or(slug), slug)
 }
 
-/// Formats the divisions of an agreement with their codes. The codes are needed because an unknown code is shown with its
-/// parent's name.
+/// Formats the administrative divisions in a data sharing agreement's `terms` as a list of names, each followed by its code.
+/// The code is needed because an unknown division is shown with its parent's name.
 fn divisions(terms: &Value) -> String {
     let all = terms["divisions"].as_array().into_iter().flatten();
     all.map(text).map(|digits| format!("{}（{digits}）", division_name(digits))).collect::<Vec<_>>().join("、")

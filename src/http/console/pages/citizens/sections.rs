@@ -87,9 +87,10 @@ pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, key
     Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none).note_limit_at(lang, MAX_ROWS))
 }
 
-/// Returns whether a record of `division` may be shown unmasked (`plain` says whether that was requested), and a cell linking
-/// to it at `href`. A record outside the viewer's division stays masked, and the cell only names its division. The officer
-/// still learns of the benefit and whom to ask.
+/// Decides how a citizen's file shows a record of `division`. Returns whether to unmask it, and its link cell.
+///
+/// If the viewer may see the division, the result is `plain` and a link to `href`. Otherwise it is false and a cell naming the
+/// division, so the officer still knows whom to ask.
 fn record_access(viewer: &Viewer, division: &str, plain: bool, href: String) -> (bool, Cell) {
     let lang = viewer.lang;
     if viewer.sees(division) {

@@ -96,8 +96,8 @@ impl PendingReports<'_> {
         page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), self.reports.iter().map(row).collect(), none)
     }
 
-    /// Adds the table of the disaster's reports that do not await this office's review, returned reports first. A township sees
-    /// there that its report was returned for correction, and why.
+    /// Adds the table of a disaster's other reports: those that are not waiting for this office's review. Reports returned for
+    /// correction come first, with the reason, so that a township can see what to fix. Adds nothing if there are none.
     pub fn rest(&self, lang: Lang, page: Page, scope: &DisasterScope) -> Page {
         let pending: BTreeSet<&str> = self.reports.iter().map(|(report, _)| report.key.as_str()).collect();
         let mut rest: Vec<&Report> = scope.reports.iter().filter(|report| !pending.contains(report.key.as_str())).collect();
@@ -150,8 +150,11 @@ pub(in super::super::super) async fn act(
     }
 }
 
-/// Returns the confirmation page for approving or returning the disaster reports selected in `form`. Once confirmed, applies
-/// the action and returns `None`, or a page of failures if some of several reports failed. Cancelling also returns `None`.
+/// Approves the disaster reports selected in `form`, or sends them back for correction, once the user has confirmed. Before
+/// that, returns the confirmation page.
+///
+/// Returns `None` after success or cancellation. If several reports were selected and any failed, returns a page of the
+/// failures. A single report's failure is returned as the error.
 async fn confirm_or_apply(console: &Console, form: &form::SubmittedForm, event: &str) -> Result<Option<Page>, Fault> {
     let (viewer, fields) = (&form.viewer, &form.fields);
     viewer.need(Permission::Decide)?;

@@ -88,8 +88,8 @@ pub(super) fn irregular_reports(lang: Lang, page: Page, summary: &View) -> Page 
     page.table(lang.t("迟报和未计入的报告", "Late and uncounted reports"), &heads, rows)
 }
 
-/// Adds the table of divisions that reported more dead and missing than their subdivisions did, if there are any. It appears in
-/// the official disaster report, and is a table because an exported workbook has no notes.
+/// Adds the table of divisions that reported more dead and missing than the total of their subdivisions, if there are any. This
+/// information appears in the official disaster report. It is a table because notes are not exported to workbooks.
 pub(super) fn higher(lang: Lang, page: Page, summary: &View) -> Page {
     let rows: Vec<Vec<Cell>> = summary.places.higher.iter().map(|one| excess_casualty_cells(lang, summary, one).into()).collect();
     if rows.is_empty() {

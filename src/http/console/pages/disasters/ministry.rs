@@ -35,8 +35,9 @@ use ledger::{
 /// The purpose named in the ministry's sharing agreement.
 const PURPOSE: &str = "national-report";
 
-/// Returns the link to the page for reporting this disaster to the Ministry of Civil Affairs, with the number of reports ready.
-/// Returns `None` unless the viewer's office may report and `scope` is its own division.
+/// Returns the link to the page for reporting this disaster to the Ministry of Civil Affairs, labelled with the number of
+/// reports ready to send. Returns `None` if the viewer's office may not report to the ministry, or `scope` is not exactly the
+/// viewer's division.
 pub(super) fn link(viewer: &Viewer, scope: &DisasterScope) -> Option<Part> {
     let office = office(viewer);
     let overview = ministry_report::ministry_overview(&scope.event, &scope.reports, &office, scope.at);

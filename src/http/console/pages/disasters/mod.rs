@@ -87,7 +87,8 @@ struct DisasterScope {
 
 impl DisasterScope {
     /// Loads the reports of the disaster `event` within the administrative division `of`, a 12-digit code. If the disaster was
-    /// merged into another, loads that other disaster, because a county's list may show only the old number.
+    /// merged into another, loads the surviving disaster instead, because a county's list may still link to the old disaster
+    /// ID.
     async fn of(store: &Store, event: &str, of: String) -> Result<Self, db::Error> {
         let event = disaster::merge_target(store, event).await?;
         let reports = disaster::load(store, &event, stem(&of)).await?;

@@ -76,8 +76,9 @@ pub(super) fn place_of(code: &str) -> String {
     division::find(digits).map_or_else(|| digits.to_owned(), |one| one.name.to_owned())
 }
 
-/// Returns the name of the administrative division in `code`, a division code or disaster report key. A division below county
-/// level is prefixed by its county if the page's division `of` is above county level.
+/// Returns the name of the administrative division in `code`, which is a division code or a disaster report key. On a
+/// prefecture's or the province's page, a township or village name is prefixed with its county's name. `of` is the code of the
+/// page's division.
 pub(super) fn place_in(of: &str, code: &str) -> String {
     let digits = code.split('-').find(|part| part.len() == 12).unwrap_or(code);
     let county = division::find(digits.get(..6).unwrap_or_default()).filter(|_| level(of) < 3 && level(digits) > 3);
@@ -113,7 +114,8 @@ pub(super) fn time_of(text: &str) -> String {
     OffsetDateTime::parse(text, &Rfc3339).map_or_else(|_| text.to_owned(), |at| format_cutoff(at.unix_timestamp() * 1000))
 }
 
-/// Returns the date of the day that ends at the midnight `end`.
+/// Returns the date, as `YYYY-MM-DD`, of the day that ends at `end`, a midnight in Unix milliseconds. For example, 00:00 on 2
+/// July gives 1 July.
 pub(super) fn day(end: i64) -> String {
     format_timestamp(end - 1).get(..10).unwrap_or_default().to_owned()
 }

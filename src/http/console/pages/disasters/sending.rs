@@ -42,9 +42,11 @@ pub(in super::super::super) async fn send(
     }
 }
 
-/// Returns the confirmation page for reporting the ready disaster reports to the ministry. Once confirmed, marks them as
-/// reported and returns `None`, or a page of failures. Cancelling also returns `None`. Fails if the reports have changed since
-/// they were shown.
+/// Marks the office's ready disaster reports as reported to the ministry, once the user has confirmed. Before that, returns the
+/// confirmation page.
+///
+/// Returns `None` after success or cancellation, or a page listing the reports that failed. Fails if the reports have changed
+/// since they were shown.
 async fn confirm_or_submit(console: &Console, form: &form::SubmittedForm, event: &str) -> Result<Option<Page>, Fault> {
     let (viewer, fields) = (&form.viewer, &form.fields);
     viewer.need(Permission::Decide)?;

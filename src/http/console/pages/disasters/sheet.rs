@@ -96,8 +96,9 @@ fn head(lang: Lang, page: Page, scope: &DisasterScope, summary: &View, end: i64)
     )
 }
 
-/// Returns the disaster's start and the newest cut-off time of its figures, in Unix milliseconds, from the reports with a
-/// cut-off up to `end`. Rejected and returned reports are ignored, because their times may be the reason they do not count.
+/// Returns the period that a disaster's figures cover, in Unix milliseconds: from the disaster's start to the newest report
+/// cut-off time that is not after `end`. Rejected and returned reports are ignored, because a wrong time may be why they were
+/// excluded.
 pub(super) fn period(reports: &[Report], summary: &View, end: i64) -> (i64, i64) {
     let refused = summary.places.refused.iter().map(|refused| &refused.report);
     let left_out: BTreeSet<&String> = refused.chain(&summary.places.returned).collect();

@@ -193,8 +193,8 @@ fn outcome(lang: Lang, one: &Dispute) -> &'static str {
     }
 }
 
-/// Builds the form with which an officer upholds or rejects a dispute, using a drop-down and a single button. With two buttons,
-/// Enter would press the first, and a reason meant to be encrypted would end up in the audit log.
+/// Builds the form with which an officer upholds or rejects a dispute. It has a drop-down and one button, because with two
+/// buttons Enter would always uphold. A rejection reason, which must be encrypted, would then be written to the audit log.
 fn answer_form(lang: Lang, one: &Dispute) -> Part {
     // No stored copy shows whether the newer record has a different value. By upholding, the officer confirms that it does.
     let has_newer = one.newer_record == "unknown";

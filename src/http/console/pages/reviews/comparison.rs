@@ -37,8 +37,8 @@ pub(super) fn comparison_label(lang: Lang, one: &FieldComparison) -> String {
     if one.level.is_empty() { lang.t("未比较", "not compared").to_owned() } else { compared(lang, &one.level) }
 }
 
-/// Builds the section of an identity review page that lists the `attributes` of the second person's record that now gives the
-/// first person's resident ID number.
+/// Builds the section of an identity review page for a record that changed its resident ID number. The record belongs to the
+/// task's second person and now has the first person's number. The section lists the record's `attributes`.
 pub(super) fn renumbered(lang: Lang, attributes: &BTreeMap<&str, String>) -> Part {
     let caption =
         lang.t("人员乙的一条记录改用了人员甲的证件号", "A record of the second person now has the first person's ID number");

@@ -47,8 +47,8 @@ pub(super) fn in_two_scripts(letters: &Name, characters: &Name) -> Option<Level>
     (!is_foreign || is_shared).then(|| by_sounds(letters, characters))
 }
 
-/// Compares two names by their syllables, when at least one is in Latin letters. One different syllable may be a typo. A run
-/// of letters that is not pinyin may stand for several syllables.
+/// Returns the similarity level of two names, at least one in Latin letters, by comparing their syllables. The names are close
+/// if they differ in one syllable, which may be a typo. A run of letters that is not pinyin may stand for several syllables.
 fn by_sounds(one: &Name, other: &Name) -> Level {
     let others = |these: &Name, those: &Name| -> Vec<u16> {
         these.sounds.iter().copied().filter(|sound| !those.sounds.contains(sound)).collect()
