@@ -55,8 +55,9 @@ impl DedupWindow {
         self.rows.drain(..old);
     }
 
-    /// Evicts the oldest watermarks, each completely, until at most [`CAPACITY`] rows remain. Returns true if any were
-    /// evicted, in which case polling from before [`Self::oldest`] would repeat rows.
+    /// Shrinks the deduplication window to at most [`CAPACITY`] rows by evicting the oldest. Rows with the same watermark are
+    /// evicted together. Returns true if any were evicted, in which case polling from before [`Self::oldest`] would repeat
+    /// rows.
     pub fn shrink(&mut self) -> bool {
         let Some(&(last, _)) = self.rows.iter().nth_back(CAPACITY) else { return false };
         let old = self.rows.partition_point(|(units, _)| *units <= last);

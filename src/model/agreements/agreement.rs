@@ -178,8 +178,9 @@ impl Agreement {
         }
     }
 
-    /// Returns whether a delete event that this agreement covers matches only because a `where` or `own` filter field is null.
-    /// The field may always have been null, so this alone is no reason to notify a partner.
+    /// Returns whether a delete event, already known to match this agreement, matches only because a field in the agreement's
+    /// record filters (`where` or `own`) is null. The field may always have been null, so this alone is no reason to notify a
+    /// partner.
     pub(super) fn matches_only_by_null(&self, deletion: &Event) -> bool {
         let record = &deletion.data.record;
         let differs = |field: &str, wanted: &Value| fits(record, field, wanted) == Some(false);

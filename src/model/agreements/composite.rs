@@ -99,8 +99,9 @@ impl Composite {
         Self { fields, parts, kinds: &[], matches }
     }
 
-    /// Returns whether `agreement` covers records that have this composite key, and withholds a field value that the key
-    /// contains.
+    /// Returns whether this kind of key, which is built from other fields' values, would reveal something that `agreement`
+    /// withholds. That is so if the agreement covers the records that have such keys, but does not disclose all of those
+    /// fields.
     fn is_withheld_by(&self, agreement: &Agreement) -> bool {
         let (dataset, parts) = self.parts;
         let only_kind = agreement.filter.iter().find(|(field, _)| field == "kind").and_then(|(_, kind)| kind.as_str());
@@ -110,8 +111,9 @@ impl Composite {
     }
 }
 
-/// Returns the readable key fields of `agreement` whose content would reveal a value that one of the partner's agreements
-/// (`all`) withholds. Each comes with the description of its composite key.
+/// Returns the fields that `agreement` discloses although they hold a key built from withheld values, such as a case number
+/// that contains a date. A value counts as withheld if any of the partner's agreements (`all`) withholds it. Each field name
+/// comes with the definition of its key.
 pub(super) fn revealing_fields(agreement: &Agreement, all: &[Agreement]) -> Vec<(&'static str, &'static Composite)> {
     let mut found = Vec::new();
     for composite in COMPOSITES.iter().filter(|composite| all.iter().any(|other| composite.is_withheld_by(other))) {

@@ -126,8 +126,8 @@ impl Agreements {
     }
 }
 
-/// Fails if an `omitted` partner, whose file could not be loaded, was last served with unsafe settings: a protection that has
-/// no effect, or a mailbox token shared with another partner.
+/// Fails if the last valid version of an `omitted` partner, whose file could not be loaded, has unsafe settings. Those are an
+/// access restriction that has no effect, or a mailbox token that another omitted or `loaded` partner also has.
 fn ensure_none_was_unsafe(omitted: &[Partner], loaded: &[Partner]) -> Result<(), Fault> {
     let error = omitted.iter().find_map(|partner| {
         let sharing = omitted.iter().chain(loaded).find(|other| safety::share_token(partner, other));
@@ -136,11 +136,11 @@ fn ensure_none_was_unsafe(omitted: &[Partner], loaded: &[Partner]) -> Result<(),
     error.map_or(Ok(()), Err)
 }
 
-/// Finds one pair of partners in `all` that share a mailbox token, rejects one or both of their files, and returns whether
-/// there was such a pair.
+/// Resolves one case of two partners in `all` sharing a mailbox token, and returns `false` if there is none. Each entry has its
+/// file's text, or `None` if it is already a previous version.
 ///
-/// If only one partner had the token before, the other's file is rejected. A rejected file is replaced by its previous version,
-/// and partners whose previous versions collide are removed.
+/// The file that introduced the token is rejected, or both if that is unclear. A rejected file is reported in `faults` and
+/// replaced by its previous version. Partners whose previous versions collide are removed.
 fn reject_shared_token(all: &mut Vec<(Partner, Option<String>)>, previous: PreviousVersion<'_>, faults: &mut Vec<Fault>) -> bool {
     let tokens: Vec<_> = all.iter().map(|(partner, _)| safety::token_hashes(partner)).collect();
     let pair = (0..all.len()).find_map(|later| Some((later, (0..later).find(|at| !tokens[*at].is_disjoint(&tokens[later]))?)));

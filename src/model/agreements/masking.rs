@@ -115,8 +115,8 @@ pub(super) fn apply(form: Form, kind: FieldKind, path: &str, value: &Value, cont
     }
 }
 
-/// Returns whether a scalar looks as if [`apply`] had converted it to this disclosure form. Events queued for a partner do not
-/// record which forms were applied.
+/// Returns whether `value` has the shape that [`apply`] gives a value in the disclosure `form`, such as 64 hex digits for
+/// `hashed`. The shape must be checked because events queued for a partner do not record which forms were applied.
 pub(super) fn looks_like(form: Form, kind: FieldKind, value: &Value) -> bool {
     let Some(text) = value.as_str() else { return matches!(form, Form::Plain | Form::Screened) || value.is_null() };
     let all_bytes = |predicate: &dyn Fn(u8) -> bool| text.bytes().all(predicate);

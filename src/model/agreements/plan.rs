@@ -82,8 +82,9 @@ impl ProjectionPlan {
         (Value::Object(shown), withheld)
     }
 
-    /// Removes from `copy`, a record already built for a partner, the fields that this plan does not list or would disclose in
-    /// another form. Returns their names.
+    /// Removes from `copy`, a record already built for a partner, every field that this plan does not list. Also removes values
+    /// that do not look like the plan's disclosure form, such as a plain value that must now be masked. Returns the removed
+    /// fields' names and reasons.
     pub fn narrow(&self, copy: &mut Value) -> Withheld {
         let mut withheld = Withheld::new();
         narrow(&self.root, copy, "", &mut withheld);

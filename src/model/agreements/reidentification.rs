@@ -34,8 +34,10 @@ pub fn warnings(partner: &Partner) -> Vec<String> {
     found
 }
 
-/// Returns a field that the agreement discloses in full and that may reveal a birth date. That includes the start of the
-/// old-age allowance, which is the month of birth and leaves about three days that fit the ID number's check digit.
+/// Returns the name of a field that the partner can read in full and that may reveal a birth date, if any: a `birth_date`
+/// field, or `from_month` of `welfare-entitlement`.
+///
+/// The old-age allowance starts in the month of birth, and only about three days of that month fit the ID number's check digit.
 fn birth_date(agreement: &Agreement) -> Option<&str> {
     readable(agreement, |field| {
         field.ends_with("birth_date") || agreement.dataset == "welfare-entitlement" && field == "from_month"

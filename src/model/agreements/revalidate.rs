@@ -111,8 +111,11 @@ fn without_fields<R: Serialize + Clone>(copy: &Event<R>) -> Option<Event> {
     (record_value(copy) != nothing).then(|| Event { contenthash, ..copy.clone().with_record(nothing) })
 }
 
-/// Fits a partner's event, whose record as JSON is `record`, to the agreement in `in_force` that removes the fewest fields.
-/// Returns the reduced event, `Some(None)` if it already fits, or `None` if `in_force` is empty.
+/// Removes from a queued partner event `copy` the data that the agreements `in_force` no longer allow. `record` is its record
+/// as JSON. The agreement that removes the fewest fields is used.
+///
+/// Returns `Some(Some(event))` with the reduced event, `Some(None)` if nothing needs removing, or `None` if `in_force` is
+/// empty.
 fn narrowed<R: Serialize + Clone>(in_force: Vec<&Agreement>, copy: &Event<R>, mut record: Value) -> Option<Option<Event>> {
     let mut narrowed = Vec::new();
     for agreement in in_force {
@@ -131,7 +134,8 @@ fn narrowed<R: Serialize + Clone>(in_force: Vec<&Agreement>, copy: &Event<R>, mu
     Some(Some(copy))
 }
 
-/// Returns whether a possibly truncated division code may start with the prefix `digits`.
+/// Returns whether the division `code`, whose last digits may have been replaced with zeros, could lie in the area with the
+/// prefix `digits`. For example, `220100000000` may lie in `220102`, but not in `2202`.
 fn may_be_below(code: &str, digits: &str) -> bool {
     code.starts_with(digits) || digits.starts_with(division::stem(code))
 }
@@ -147,8 +151,9 @@ impl Agreement {
         self.filter.iter().all(|wanted| self.shows(record, wanted) != Some(false))
     }
 
-    /// Returns whether `record`, as already built for a partner, may still have one of the partner's own institution codes in
-    /// the agreement's `own` field. A code may have been removed from the partner since.
+    /// Returns whether `record`, already built for a partner, may still pass the agreement's `own` filter, which limits
+    /// delivery to the partner's institution codes. Returns `false` only if that field visibly matches none of the current
+    /// codes, as after a code was removed from the partner file.
     fn may_own(&self, record: &Value) -> bool {
         let may_hold = |field: &String, code: &str| self.shows(record, &(field.clone(), Value::from(code))) != Some(false);
         self.own.as_ref().is_none_or(|field| self.codes.iter().any(|code| may_hold(field, code)))

@@ -17,7 +17,8 @@ const NOT_PROTECTED: Code = Code::new(5118);
 /// Two partners have the same mailbox token.
 const SHARED_TOKEN: Code = Code::new(5119);
 
-/// Returns an error for each protective setting of a partner that has no effect.
+/// Returns an error for each access restriction in a partner file that has no effect: `authorisation` on pushed records,
+/// `codes` that nothing filters by, or a `[query]` `public_key` with an API URL instead of a folder.
 pub(super) fn errors(partner: &Partner) -> Vec<Fault> {
     let mut found = Vec::new();
     let mut reject = |key: &str, message: &str, remedy: &str| {

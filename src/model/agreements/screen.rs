@@ -3,8 +3,8 @@
 use super::keys::PartnerKeys;
 use crate::china::{phone, resident_id::ResidentId, text::nfkc};
 
-/// Returns the text unchanged, or hashed if it contains a resident ID or mobile number. A reference keeps its prefix, so
-/// `child:<hash>` still joins with `<hash>`.
+/// Returns the text unchanged, or its keyed hash if it contains a resident ID or mobile number. A type prefix such as `child:`
+/// stays outside the hash, so that `child:<hash>` can still be joined with the bare number's `<hash>`.
 pub(super) fn screened(text: &str, keys: &PartnerKeys) -> String {
     if !contains_personal_number(text) {
         return text.to_owned();
@@ -31,10 +31,11 @@ fn split_prefix(text: &str) -> (&str, &str) {
     text.split_at(kind.map_or(0, |end| end + 1))
 }
 
-/// Returns whether the text contains a valid ID number, possibly followed by digits such as a household member's serial.
+/// Returns whether the text contains a valid resident ID number, possibly followed by digits such as a household member's
+/// serial.
 ///
-/// With trailing digits, only birth years 19xx count. Otherwise one in eleven numbers made of county, issue date and serial
-/// would pass the check.
+/// With trailing digits, the birth year must be 19xx. Otherwise one in eleven unrelated numbers made of county, issue date and
+/// serial would pass the check digit test.
 fn has_valid_number(text: &str) -> bool {
     text.split(|c: char| !c.is_ascii_digit() && !matches!(c, 'X' | 'x')).any(|run| {
         let run = run.trim_start_matches(['X', 'x']);

@@ -71,9 +71,11 @@ impl Agreement {
         self.concealment.as_ref().map_or(self, |concealment| &concealment.written)
     }
 
-    /// Returns a version of this agreement that delivers pseudonyms. A `plain` field that may hold one becomes `screened`, the
-    /// form that promises no format. `all` is the partner's agreements, and `is_moving` means that it may still hold records
-    /// under the source's keys.
+    /// Returns a copy of this agreement that delivers pseudonyms instead of source record keys. Fields that would reveal a
+    /// value withheld by any of the partner's agreements (`all`) change from `plain` to `screened`, the disclosure form that
+    /// promises no format.
+    ///
+    /// `is_moving` means that the partner may still hold records under the source's keys.
     fn concealed(&self, all: &[Self], is_moving: bool) -> Self {
         let (mut concealed, fields) = (self.clone(), composite::revealing_fields(self, all));
         for (field, _) in &fields {
@@ -185,12 +187,13 @@ impl Agreements {
         slugs
     }
 
-    /// Builds the delete event that removes a record which a partner holds under the source system's key, after its dataset
-    /// switched to pseudonyms. Coverage is not checked, because the partner holds the record. Returns `None` if the dataset has
-    /// no pseudonyms or no agreement in force.
+    /// Builds the delete event for a record that the partner `slug` still holds under the source system's key, after its
+    /// dataset switched to pseudonyms. Divisions and filters are not checked, because the partner holds the record. Returns
+    /// `None` if the dataset has no pseudonyms or no agreement in force.
     ///
-    /// Key fields that pseudonyms do not change are left out. The delete and the new version have different partition keys and
-    /// may arrive in any order, so a partner that deletes by those fields could lose the new version.
+    /// If pseudonyms change none of the key fields, the event's record is left empty. The delete and the new version have
+    /// different partition keys and may arrive in any order, so a partner that deletes by those fields could lose the new
+    /// version.
     pub fn delete_source_subject(&self, slug: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
         let (partner, receiver) = (self.partner(slug)?, self.receiver(slug)?);
         let in_force = partner.agreements.iter().filter(|one| one.dataset == deletion.dataset_name() && one.is_valid(today));

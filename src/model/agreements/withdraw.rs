@@ -59,18 +59,19 @@ impl Agreements {
         candidates
     }
 
-    /// Returns whether a stored record version may fall under an agreement of the partner `slug` that has `withdraw` set.
-    /// Missing fields count as matching, because a stored version lacks the fields that the router fills in.
+    /// Returns whether a stored record `version` may be covered on `today` by an agreement of the partner `slug` that has
+    /// `withdraw` set (the partner gets a delete when a record leaves it). Missing filter fields count as matching, because a
+    /// stored version lacks the fields that the router fills in.
     pub fn may_cover(&self, slug: &str, version: &Event, today: Date) -> bool {
         self.of(slug)
             .any(|agreement| agreement.withdraw && agreement.evaluate_partial(version, true, today) == AgreementVerdict::Applies)
     }
 
-    /// Builds the delete event that withdraws a record which the partner `slug` was sent for `purpose`. Returns `None` unless
-    /// the matching agreement has `withdraw` set.
+    /// Builds the delete event that withdraws a record which the partner `slug` received for `purpose`. Returns `None` unless
+    /// the matching agreement's `withdraw` flag asks for such deletes.
     ///
-    /// The agreement with the id `under`, which covered the original delivery, is tried first, because a missing field matches
-    /// the `where` filter of any agreement.
+    /// `under` is the id of the agreement that covered the original delivery. It is tried first, because a delete that lacks a
+    /// filter field matches the `where` filter of any agreement.
     pub fn withdrawal(&self, slug: &str, under: &str, purpose: &str, deletion: &Event, today: Date) -> Option<Outgoing> {
         let receiver = self.receivers.iter().find(|receiver| receiver.subscription.as_str() == slug)?;
         let original = self.of(slug).find(|one| one.id == under && one.purpose == purpose && one.withdraw);

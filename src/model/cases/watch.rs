@@ -64,8 +64,8 @@ pub struct Flag {
 }
 
 impl Flag {
-    /// Returns whether an adapter's remark excuses this skipped-step flag because the source cannot represent the
-    /// intermediate states.
+    /// Returns whether this flag reports a skipped case state that the adapter's `remark` declares as expected, because the
+    /// source cannot represent the intermediate states.
     ///
     /// For example, `follows-county-review` excuses a skip from `COUNTY_REVIEW`, but not from any other state.
     pub fn is_excused_by(&self, remark: &str) -> bool {
@@ -107,11 +107,11 @@ pub fn watch(
     (Some(current), flags)
 }
 
-/// Returns whether the record is a new application that follows a closed case. Sources with one row per household reuse the
-/// row.
+/// Returns whether the record is a new application rather than a step of the previous case. Sources with one row per household
+/// reuse the row.
 ///
-/// An application dated on or after `current.since` counts only in state `SUBMITTED`, because that day is also the fallback for
-/// a missing date.
+/// `previous` must be a terminal state, and `apply_date` must be later than its start. An `apply_date` on or after
+/// `current.since` counts only in state `SUBMITTED`, because that day is also the fallback for a missing date.
 fn is_new_application(record: &Value, previous: &CaseState, current: &CaseState) -> bool {
     let Some(applied) = record["apply_date"].as_str().and_then(|text| date::cn_date(text).ok()) else { return false };
     TERMINAL_STATES.contains(&previous.state.as_str())
@@ -119,7 +119,8 @@ fn is_new_application(record: &Value, previous: &CaseState, current: &CaseState)
         && (applied < current.since || current.state == "SUBMITTED")
 }
 
-/// Checks one state change and returns its violation, if any.
+/// Returns a flag if a case's change from `previous` to `current` is illegal in `machine`, skips steps, involves an unknown
+/// state or ends a public notice period early. Returns `None` for a valid change or an unchanged state.
 fn step(machine: &StateMachine, previous: &CaseState, current: &CaseState) -> Option<Flag> {
     let evidence = serde_json::json!({ "from": previous.state, "to": current.state });
     match machine.classify(&previous.state, &current.state) {

@@ -8,8 +8,8 @@ pub fn for_display(key: &str) -> &str {
     if is_personal(key) { "***" } else { key }
 }
 
-/// Masks the date in an extreme-poverty support case number: `220171TK********525051`. These cases have no application date,
-/// so the number contains either the admission date or the birth date.
+/// Masks the date in an extreme-poverty support case number, giving `220171TK********525051`. Any other number is returned
+/// unchanged. These cases have no application date, so the masked digits are either the admission date or the birth date.
 pub fn without_birth_date(number: &str) -> String {
     let digits = |part: &str, count: usize| part.len() == count && part.bytes().all(|byte| byte.is_ascii_digit());
     match number.split_once("TK") {

@@ -62,10 +62,11 @@ fn from_latin(text: &str) -> Option<String> {
     is_chinese(&decoded).then(|| decoded.into_owned())
 }
 
-/// Returns whether bytes that are valid UTF-8 could also be GBK. For example, the GBK bytes of 郑伟 read as alphabetic letters,
-/// and those of 甬江 as one rare ideograph.
+/// Returns whether the bytes of `utf8` could really be Chinese text in GBK that happens to be valid UTF-8. For example, the GBK
+/// bytes of 郑伟 read as alphabetic letters, and those of 甬江 as one rare ideograph.
 ///
-/// Only GB 2312 characters count, and not rare ones alone. Otherwise Иван or Arabic text would be converted to Chinese.
+/// The GBK reading must consist of GB 2312 characters, and not only of rare ones. Otherwise Иван or Arabic text would be
+/// converted to Chinese.
 fn may_be_gbk(utf8: &str) -> bool {
     let fits = |c: char| {
         matches!(
@@ -77,8 +78,8 @@ fn may_be_gbk(utf8: &str) -> bool {
     utf8.len() >= 4 && utf8.chars().all(fits) && !utf8.chars().all(is_arabic)
 }
 
-/// Returns whether the bytes before a truncated UTF-8 sequence are Chinese text, which GBK would misread. Requires two
-/// ideographs, because one may be chance.
+/// Returns whether `whole`, the bytes before a cut-off UTF-8 sequence, are valid Chinese text in UTF-8. If so, the value is
+/// truncated UTF-8 and must not be read as GBK. Requires two ideographs, because one may be chance.
 fn is_truncated_utf8(whole: &[u8]) -> bool {
     std::str::from_utf8(whole).is_ok_and(|utf8| is_chinese(utf8) && utf8.chars().filter(|c| is_ideograph(*c)).count() > 1)
 }

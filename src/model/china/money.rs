@@ -100,8 +100,9 @@ fn expand_exponent(figure: &str) -> Option<String> {
     if is_exact { Decimal::from_scientific(figure).ok().map(|amount| amount.normalize().to_string()) } else { None }
 }
 
-/// Returns whether all commas in an amount are valid thousands separators. `1200,300` may be two amounts, and `0,500` may be a
-/// half. `is_masked` allows any first group, as printed by a format mask such as `9999,999.99`.
+/// Returns whether all commas in an amount are valid thousands separators. `1200,300` fails because it may be two amounts, and
+/// `0,500` because it may be a half. `is_masked` means that a number format such as `9999,999.99` printed the amount, and
+/// allows any first group.
 fn has_valid_grouping(digits: &str, is_masked: bool) -> bool {
     let whole = digits.split('.').next().unwrap_or_default();
     let leads = |first: &str| !first.is_empty() && (is_masked || (first != "0" && first.trim_start_matches('0').len() <= 3));

@@ -183,7 +183,8 @@ fn text_before_bracket(text: &str) -> String {
     text.split(['(', '（', '[', '【']).next().unwrap_or_default().chars().filter_map(normalize_char).collect()
 }
 
-/// Strips a trailing serial number.
+/// Strips the serial number from the end of a placeholder name: ASCII digits and any of 号, 甲, 乙, 丙, 一, 二 and 三. For example,
+/// `无名氏2号` becomes `无名氏`.
 fn strip_serial(words: &str) -> &str {
     words.trim_end_matches(|c: char| c.is_ascii_digit() || matches!(c, '号' | '甲' | '乙' | '丙' | '一' | '二' | '三'))
 }

@@ -10,10 +10,11 @@ pub struct HouseholdRecord<'a> {
     pub own: bool,
 }
 
-/// Returns the households that a person belongs to, from `records`, in which `own` marks those that name the person.
+/// Returns the households that a person belongs to, given the `records` that refer to households. A record's `own` flag says
+/// that it names the person.
 ///
-/// A `household` record is authoritative. An assistance case's applicant counts as a member only if the household has no such
-/// record, because an old case still names people who have left, and an oversight filing may name an official.
+/// If a household has a `household` record, only that counts. Otherwise its assistance cases count. Cases rank second because
+/// an old one still names people who have left. Other datasets never count, since an oversight filing may name an official.
 pub fn households_of_person<'a>(records: impl Iterator<Item = HouseholdRecord<'a>> + Clone) -> BTreeSet<&'a str> {
     let described: BTreeSet<&str> =
         records.clone().filter(|record| record.dataset == "household").map(|record| record.household).collect();

@@ -131,8 +131,9 @@ impl fmt::Debug for ResidentId {
     }
 }
 
-/// Rates how reliable a resident ID number is as evidence of identity, given the birth date stated elsewhere in the row, if
-/// any.
+/// Rates a resident ID number as evidence of identity. It is `Bad` if invalid, and `Odd` if its birth date is more than 730
+/// days from `stated_birth`, the date given elsewhere in the row. Otherwise it is `Old` if upgraded from 15 digits, or else
+/// `Strong`.
 pub fn classify(text: &str, stated_birth: Option<Date>) -> IdNumberClass {
     let Ok(id) = ResidentId::parse(text) else { return IdNumberClass::Bad };
     let far = stated_birth.is_some_and(|stated| (stated - id.birth_date()).whole_days().abs() > BIRTH_DATE_TOLERANCE_DAYS);

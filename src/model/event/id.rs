@@ -167,8 +167,9 @@ impl EventId {
         Self::new(derive_at(prefix.map(IdPrefix::as_str), &parts))
     }
 
-    /// Derives the id of the delete event that withdraws a record from the partner `receiver`, as caused by this event in
-    /// `occurrence` (one appearance at its source). It has the same index prefix as the record's other ids.
+    /// Derives the id of the delete event that withdraws a record from the partner `receiver`. `self` is the event that caused
+    /// the withdrawal, and `occurrence` identifies that appearance of it at the source. The id keeps this event's prefix, so
+    /// that it sorts with the record's other ids in database indexes.
     #[must_use]
     pub fn withdrawal(&self, occurrence: &str, receiver: &str) -> Self {
         Self::new(Occurrence::derive(self, &format!("withdrawal/{occurrence}/{receiver}")).as_str())
@@ -176,9 +177,11 @@ impl EventId {
 }
 
 impl DeliveryId {
-    /// Derives the id of one delivery to a subscription from the occurrence (one appearance of a record at its source), not
-    /// from the event id. If a record changes from A to B and back within one source clock tick, both As have the same event
-    /// id, but the second is not a duplicate.
+    /// Derives a delivery id from the subscription and the `occurrence`, which identifies one appearance of a record at its
+    /// source.
+    ///
+    /// The event id would not do. If a record changes from A to B and back within one source clock tick, both As have the same
+    /// event id, but the second is not a duplicate.
     pub fn derive(occurrence: &Occurrence, subscription: &SubscriptionId) -> Self {
         let parts: [&[u8]; 3] = [b"delivery", occurrence.as_str().as_bytes(), subscription.as_str().as_bytes()];
         Self::new(derive_at(prefix_of(occurrence.as_str()), &parts))
@@ -196,8 +199,8 @@ impl Occurrence {
         Self::new(derive_at(prefix_of(event.as_str()), &[b"occurrence", event.as_str().as_bytes(), origin.as_bytes()]))
     }
 
-    /// Derives the id of one appearance of an event at `origin`, like [`Self::derive`]. It starts with `prefix`, which reflects
-    /// the row's position in its file, instead of the event id's prefix.
+    /// Derives the id of one appearance of `event` at `origin`, its location in the source, like [`Self::derive`]. The id
+    /// starts with `prefix` instead of the event id's prefix, so that neighbouring rows of a file get adjacent ids.
     pub fn at(prefix: &IdPrefix, event: &EventId, origin: &str) -> Self {
         Self::new(derive_at(Some(prefix.as_str()), &[b"occurrence", event.as_str().as_bytes(), origin.as_bytes()]))
     }
@@ -218,10 +221,11 @@ pub fn bytes_of(value: &impl Serialize) -> Vec<u8> {
     bytes
 }
 
-/// Derives the id that all versions of a source record share, from `/systems/<slug>`, its schema name and its key (`subject`).
-/// The record's latest version is stored under this id.
+/// Derives the id that all versions of a source record share, and under which its latest version is stored. The inputs are
+/// `source` (`/systems/<slug>`), the schema name and the record key `subject`.
 ///
-/// `event` is the id of an event about the record. The result has a locality prefix only if `event` has one.
+/// `event`, the id of any event about the record, selects only the format: the result has an index locality prefix if `event`
+/// has one.
 pub fn object_of(event: &str, source: &str, dataschema: &str, subject: &str) -> String {
     object_by(if prefix_of(event).is_some() { IdScheme::Prefixed } else { IdScheme::Hashed }, source, dataschema, subject)
 }

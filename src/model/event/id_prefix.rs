@@ -28,9 +28,9 @@ const LENGTH: usize = PREFIX_LENGTH + 22;
 pub struct IdPrefix(String);
 
 impl IdPrefix {
-    /// Derives an id prefix from the digits of a source record's key, so that consecutive keys get adjacent ids. `list` names
-    /// the series of keys, such as source and schema. A trailing month, as in payment numbers, is the same for many keys and is
-    /// not used for the position.
+    /// Derives an id prefix from the digits of a source record's `key`, so that consecutive keys get adjacent ids in database
+    /// indexes. `list` names the series of keys, such as source and schema. A trailing `yyyymm`, as in payment numbers, is
+    /// shared by many keys, so the digits before it decide the order.
     pub fn of_key(list: &[&str], key: &str) -> Self {
         let digits: Vec<u8> = key.bytes().filter(u8::is_ascii_digit).collect();
         let (number, month) = match digits.split_last_chunk::<6>() {
@@ -73,8 +73,8 @@ pub(super) fn prefix_of(id: &str) -> Option<&str> {
     if has_prefix { id.get(..PREFIX_LENGTH) } else { None }
 }
 
-/// Joins a prefix and a hash into an id. Each group starts with an alphabetic character, so that no run of digits looks like a
-/// resident ID or phone number.
+/// Builds an id from `prefix` and two dash-separated groups of hex digits from `digest`. Each group starts with an alphabetic
+/// character, so that no run of digits looks like a resident ID or phone number.
 pub(super) fn grouped(prefix: &str, digest: &[u8; 32]) -> String {
     let (text, mut id) = (hexed(&digest[..9]), String::with_capacity(LENGTH));
     id.push_str(prefix);

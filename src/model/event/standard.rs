@@ -74,8 +74,8 @@ impl Attributes {
 }
 
 impl<R> Event<R> {
-    /// Returns the CloudEvents `id` that a partner sees: the stored id plus the end of the delivery id, or the stored id alone
-    /// if `uniqueid` is not set.
+    /// Returns the CloudEvents `id` that a partner sees: the stored id plus the end of the delivery id. Returns the stored id
+    /// alone if the event has no delivery id or lacks the `uniqueid` flag, like copies that version 0.2 queued.
     pub fn delivered_id(&self) -> EventId {
         match &self.deliveryid {
             Some(delivery) if self.uniqueid => delivered_id(self.id.as_str(), delivery),

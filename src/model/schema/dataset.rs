@@ -74,7 +74,7 @@ impl DatasetSchema {
         format!("{}/v{}", self.dataset, self.major)
     }
 
-    /// Returns the fields that hold values and not nested fields.
+    /// Returns the schema's leaf fields: those that hold a value themselves instead of containing other fields.
     pub fn leaves(&self) -> impl Iterator<Item = &Field> {
         self.fields.iter().filter(|field| field.leaf)
     }

@@ -32,8 +32,9 @@ impl<'a> Layers<'a> {
         Self(layers)
     }
 
-    /// Returns a keyword's value from each subschema that has it, with how certainly that subschema applies. Only the first can
-    /// be `Direct`.
+    /// Returns the value of the JSON Schema `keyword` from each subschema that has it, the most certain first. Each comes with
+    /// whether its subschema is the value's primary definition (`Direct`), otherwise always applies, or is conditional. Only
+    /// the first can be `Direct`.
     pub(super) fn all(&self, keyword: &str) -> Vec<(Applicability, &'a Value)> {
         let found = self.0.iter().filter_map(|&(applicability, layer)| Some((applicability, layer.get(keyword)?)));
         found.enumerate().map(|(n, (applicability, value))| (nth(n, applicability), value)).collect()
@@ -65,8 +66,8 @@ impl<'a> Layers<'a> {
             .any(|(_, declared)| is_named_type(declared) || declared.as_array().is_some_and(|all| all.iter().any(is_named_type)))
     }
 
-    /// Returns the same subschemas, with `Direct` downgraded to `Always` unless the value is directly declared with the type
-    /// `name`.
+    /// Returns these subschemas for use as the JSON type `name`, such as `object`. Unless the primary (`Direct`) definition
+    /// declares that `type`, `Direct` is downgraded to `Always`. Errors found below it then do not reject the schema.
     pub(super) fn as_type(&self, name: &str) -> Self {
         let is_declared = matches!(self.all("type").first(), Some((Applicability::Direct, said)) if not_null(said) == Some(name));
         let strongest = if is_declared { Applicability::Direct } else { Applicability::Always };
@@ -128,8 +129,8 @@ impl<'a> Layers<'a> {
         schemas
     }
 
-    /// Collects the schemas in `pending` and all their subschemas at any depth, except those under `not`. All count as
-    /// conditional.
+    /// Collects the schemas in `pending` and all their subschemas at any depth, except those under `not`. Each is marked
+    /// `Conditional`: it may apply to only some values.
     pub(super) fn deep(mut pending: Vec<&'a Value>) -> Self {
         let mut layers = Vec::new();
         while let Some(schema) = pending.pop() {

@@ -56,8 +56,9 @@ impl PersonAttributes<'_> {
 }
 
 impl PersonSlot {
-    /// Parses the value of an `x-person` keyword (`stated`) into the person references of the JSON objects at the pointer
-    /// pattern `object`. The meta-schema has already checked its syntax.
+    /// Parses `stated`, the value of an `x-person` schema keyword, which says which fields of an object describe a person.
+    /// Returns one reference per person. `object` is the JSON pointer pattern of the objects that the keyword applies to. The
+    /// meta-schema has already checked the syntax.
     pub(super) fn of(object: &str, stated: &Value) -> Vec<Self> {
         let list = stated.as_array().cloned().unwrap_or_else(|| vec![stated.clone()]);
         let fields = list.into_iter().filter_map(|fields| serde_json::from_value(fields).ok());

@@ -96,8 +96,8 @@ impl SchemaRegistry {
         breaks
     }
 
-    /// Returns the fields of `schema` that no later version of its dataset changes. A record limited to these fields is valid
-    /// for `schema`.
+    /// Returns the fields of `schema` whose definition is the same in all later versions of its dataset, apart from added
+    /// properties and changed titles. A record of a later version is valid for `schema` once it is limited to these fields.
     pub fn unchanged<'a>(&self, schema: &'a DatasetSchema) -> Vec<&'a Field> {
         let later = self.versions(&schema.dataset).into_iter().filter(|later| later.major > schema.major);
         let changed: Vec<String> = later

@@ -13,8 +13,9 @@ use db::{Error, Store};
 use ledger::actor::Actor;
 use model::{agreements::Agreements, event::Attributes};
 
-/// Returns the serializer for events sent to the partner `slug`, which puts the partner's stored schema URL before each
-/// `dataschema`. The first call stores the partner's current URL.
+/// Returns the serializer for events sent to the partner `slug`, which puts the partner's stored URL prefix before each
+/// CloudEvents `dataschema`. If none is stored yet, the partner's current schema URL is stored first, so that later setting
+/// changes do not affect it.
 ///
 /// # Errors
 /// The database failed.

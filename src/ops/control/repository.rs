@@ -124,8 +124,8 @@ pub async fn stored_prefix(store: &Store, partner: &str) -> Result<Option<String
     Ok(rows.first().map(|row| row.text(0)))
 }
 
-/// Returns the partners that received events before the hub stored `dataschema` prefixes, and whose prefix is still a
-/// placeholder.
+/// Returns the partners whose `dataschema` URL prefix is still the placeholder `?`. They received events before the hub stored
+/// prefixes, and their prefix has yet to be derived from the settings.
 ///
 /// # Errors
 /// The database failed.
@@ -144,7 +144,8 @@ pub async fn resolve_prefix(store: &Store, partner: &str, prefix: &str) -> Resul
     store.write(sql, &[partner.into(), prefix.into(), UNRESOLVED.into()]).await.map(drop)
 }
 
-/// The partners that have received events whose `dataschema` names the schema that all partners share.
+/// Returns the partners that received events before the hub stored a `dataschema` prefix for each partner. The `dataschema` of
+/// those events named the schema that all partners share.
 ///
 /// # Errors
 /// The database failed.

@@ -58,9 +58,10 @@ async fn inspect(store: Store, slugs: Vec<String>, now: i64) -> Result<Vec<Findi
     Ok(findings)
 }
 
-/// Computes from the audit ledger's agreement entries when each partner had an agreement that pushes a dataset, keyed by
-/// (partner, dataset). Terms apply no earlier than their ledger entry and no later than the agreement's next entry, whatever
-/// validity dates they name.
+/// Returns the periods in which each partner had an agreement that pushes a dataset, keyed by (partner, dataset). Each period
+/// is (start, end, agreement ID), in Unix milliseconds.
+///
+/// It is the agreement's validity, limited to the time between its audit ledger entry in `rows` and its next entry.
 fn spans(rows: &[AgreementEntry]) -> BTreeMap<(String, String), Vec<Span>> {
     let mut all: BTreeMap<(String, String), Vec<Span>> = BTreeMap::new();
     let mut next: BTreeMap<(String, String), i64> = BTreeMap::new();
@@ -79,8 +80,9 @@ fn spans(rows: &[AgreementEntry]) -> BTreeMap<(String, String), Vec<Span>> {
     all
 }
 
-/// Returns the latest gap between the periods in which agreements were in force, as (start, end, ID of the agreement that ended
-/// it). Returns `None` if there is no gap, or no agreement is in force at `now`.
+/// Returns the latest gap between the `periods` in which agreements were in force, as (start, end, ID of the agreement that
+/// closed the gap). Gaps within `EDIT_TOLERANCE_MS` are ignored. Returns `None` if there is no gap, or no agreement is in force
+/// at `now`.
 fn last_gap(mut periods: Vec<Span>, now: i64) -> Option<Span> {
     periods.retain(|span| span.0 <= now);
     periods.sort();

@@ -171,8 +171,9 @@ fn free_space(name: &str, path: &Path) -> Finding {
     Finding::ok(Disk, message)
 }
 
-/// Checks whether another process holds the lock of the embedded bus, which only one process may use. `is_responding` is true if
-/// a hub responds on this hub's listen address.
+/// Returns a finding on whether another process holds `lock`, the lock file of the embedded bus, which only one process may
+/// use. A held lock is a failure. It is only a warning if a hub answers on the configured listen address (`is_responding`),
+/// because that may be this hub.
 fn locked(lock: &Path, is_responding: bool) -> Finding {
     let Ok(file) = File::open(lock) else { return Finding::ok(Disk, "no process is using the data folder") };
     if file.try_lock().is_ok() {

@@ -162,8 +162,9 @@ fn size(bytes: i64) -> String {
     if bytes < (10 << 30) { format!("{} MB", bytes >> 20) } else { format!("{} GB", bytes >> 30) }
 }
 
-/// Warns about the space that the delivery receipts of `records` old records take, or returns `None` below a million. The size
-/// assumes one receipt per record, because the counters do not track receivers.
+/// Warns about the database space that old delivery receipts take. `records` is the number of records delivered over 400 days
+/// ago, and below a million the result is `None`. The size assumes one receipt per record, because the counters do not track
+/// receivers.
 fn advice_on_receipts(records: i64) -> Option<Finding> {
     let size = size(records * RECORD_BYTES);
     let message = format!(

@@ -38,18 +38,22 @@ async fn inspect(store: Store, slug: String) -> Result<Vec<Finding>, Error> {
     Ok(missing.iter().filter_map(finding).collect())
 }
 
-/// Returns the date from which a backfill would restore the rows missing from the data lake, or an empty string for all data.
-/// Backfills select by the day a record was read, which may be the day before it was written. Rows that came from an earlier
-/// backfill in `jobs` go back as far as that backfill did.
+/// Returns the `--since` date for a backfill that would restore the `rows` missing from the data lake, or an empty string for
+/// all data.
+///
+/// That is the day before the first missing row was written, because backfills select by the day a record was read. If a
+/// backfill in `jobs` ran while the rows were written, its own `since` is used if earlier.
 fn since(rows: &MissingRows, jobs: &[BackfillJob]) -> String {
     let begin = rows.first - clock::DAY_MS;
     let overlapping = jobs.iter().filter(|job| job.asked_at <= rows.last && job.at >= begin);
     overlapping.map(|job| job.since.clone()).fold(clock::day_of(begin), Ord::min)
 }
 
-/// Returns whether `job` is a completed backfill that restored the rows missing from the data lake, going back to the date
-/// `since`. `rows.perhaps_older` is ignored, because the lake's log eventually forgets the batches before every loss, even a
-/// repaired one.
+/// Returns whether the backfill `job` restored the `rows` missing from the data lake. It must be finished, not limited to one
+/// agreement, requested after the last missing row was written, and go back to `since`.
+///
+/// `rows.perhaps_older` is ignored, because the lake's log eventually forgets the batches before every loss, even a repaired
+/// one.
 fn repairs_loss(job: &BackfillJob, rows: &MissingRows, since: &str) -> bool {
     job.state == "done" && job.agreement.is_empty() && job.asked_at > rows.last && job.since.as_str() <= since
 }

@@ -47,8 +47,8 @@ async fn inspect(store: Store, adapters: Vec<Arc<AdapterSpec>>, is_former: impl 
     Ok(findings)
 }
 
-/// Returns the names of the key sets in which an adapter's full loads currently store their record keys, to detect deleted
-/// records.
+/// Returns the names of the adapter's key sets. A key set stores the record keys that a full load has seen, so that the next
+/// load can detect deleted records.
 fn keys_of(spec: &AdapterSpec) -> Vec<String> {
     let loads =
         spec.objects.iter().filter_map(|object| LoadConfig::take(&object.name, &mut object.options.clone()).ok().flatten());
@@ -60,8 +60,11 @@ fn fetches(partner: &Partner) -> bool {
     matches!(partner.transport, Transport::Mailbox(_)) || (partner.answers.is_some() && partner.query.is_none())
 }
 
-/// Warns about a system's stored sets of record keys that look renamed: their last full load came before the first load under
-/// one of the current `names`. The key set of a table or file pattern that was only removed has no such successor.
+/// Warns about key sets of `system` that seem to be left over from a renamed table or file pattern. A key set holds the record
+/// keys by which full loads detect deletions.
+///
+/// A recently used set is reported if it is not among the current `names`, and one of those had no load before its last. A
+/// table or pattern that was only removed has no such successor.
 async fn keys(store: &Store, system: &str, names: &[String]) -> Result<Vec<Finding>, Error> {
     let rows = sources::repository::loads::key_set_uses(store, system).await?;
     let has_successor = |last: i64| names.iter().any(|name| !rows.iter().any(|row| row.name == *name && row.first_at <= last));

@@ -34,9 +34,9 @@ pub fn unanswerable(partner: &Partner) -> Vec<Fault> {
     found
 }
 
-/// For a partner that answers no verification queries, warns about `asset-query` agreements that filter on a provider code. Its
-/// own slug is allowed, because the shipped files of government offices use it, and they are not queried until they get a
-/// `[provider]` table.
+/// Warns about each on-request `asset-query` agreement that filters on a provider code, for a partner that answers no
+/// verification queries. A filter on the partner's own slug causes no warning. The shipped files of government offices have
+/// one, and they are not queried until they get a `[provider]` table.
 fn non_provider_warnings(partner: &Partner) -> Vec<Fault> {
     let names_provider = |agreement: &&Agreement| {
         agreement.dataset == "asset-query"
@@ -55,9 +55,11 @@ fn non_provider_warnings(partner: &Partner) -> Vec<Fault> {
     partner.agreements.iter().filter(names_provider).map(fault).collect()
 }
 
-/// Returns the fields of a verification query that the provider needs but cannot read under this agreement, each with a
-/// description of the problem. An answer must repeat the name and ID number. `is_bare` means that queries go by API call or
-/// file, without the event's attributes.
+/// Returns the verification query fields that the provider needs but cannot read under this agreement, each with a description
+/// of the problem. The name and ID number are always needed, because an answer must repeat them.
+///
+/// `is_bare` means that queries go by API call or file, without event attributes. `query_no` is then needed too, and no field
+/// may be encrypted.
 fn unreadable_fields(agreement: &Agreement, is_bare: bool) -> Vec<(&str, String)> {
     let mut found = Vec::new();
     for field in FIELDS {
@@ -82,8 +84,9 @@ fn unreadable_fields(agreement: &Agreement, is_bare: bool) -> Vec<(&str, String)
     found
 }
 
-/// Returns the fields of the agreement's `where` and `own` conditions that no verification query to the provider `code` can
-/// meet, each with a description of the problem. `own_codes` is the partner's `codes` setting.
+/// Returns the fields in the agreement's record filters (`where` and `own`) that would block every verification query to the
+/// provider `code`, each with a description of the problem. Either queries lack the field, or the filter names another
+/// provider. `own_codes` is the partner's `codes` setting, which `own` compares with.
 fn unmet<'a>(agreement: &'a Agreement, code: &str, own_codes: &[String]) -> Vec<(&'a str, String)> {
     let filter = agreement.filter.iter().map(|(field, wanted)| ("where", field.as_str(), wanted.as_str() == Some(code)));
     let own = agreement.own.iter().map(|field| ("own", field.as_str(), own_codes.iter().any(|own| own == code)));

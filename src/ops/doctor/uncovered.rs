@@ -10,7 +10,8 @@ use settings::Config;
 /// Error code: records that may change an entitlement are dead-lettered for lack of an agreement.
 pub const UNCOVERED: Code = Code::new(8286);
 
-/// Returns a separate check with its own timeout, because scanning all parked dead letters must not make another check time
+/// Returns the check for records that may change an entitlement but were dead-lettered because no sharing agreement covered
+/// them. It is a separate check with its own timeout, so that scanning all parked dead letters cannot make another check time
 /// out.
 pub(super) fn check(config: &Config) -> Check {
     let url = config.store_url();

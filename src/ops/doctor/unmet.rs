@@ -43,8 +43,9 @@ fn is_division(digits: &str) -> bool {
         || division::all().iter().any(|known| known.code.to_string().starts_with(digits))
 }
 
-/// Returns `None` unless `wanted` is outside the allowed codes of the field `name` in all schema `versions`. In that case
-/// returns a "did you mean" suffix for the warning, which is empty if no code is close.
+/// Checks whether `wanted` is an allowed code of the field `name` in any of the schema `versions`. Returns `None` if it is, or
+/// if the field has no fixed codes. Otherwise returns a "did you mean" suffix for the warning, which is empty if no code is
+/// close.
 fn invalid_code_suffix(versions: &[&DatasetSchema], name: &str, wanted: &Value) -> Option<String> {
     let (wanted, mut all) = (wanted.as_str()?, Vec::<&str>::new());
     for schema in versions {

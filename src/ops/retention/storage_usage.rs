@@ -38,9 +38,11 @@ pub async fn record_sizes(store: &Store, lake: Option<i64>) -> Result<(), Error>
     Ok(())
 }
 
-/// Returns how long the hub appears to have been down since the last two days it ran, in milliseconds of whole days. It is 0
-/// for a hub that runs daily. Retention does not count this time, because the gap may really be a fast clock, and deletions
-/// cannot be undone once the clock is corrected.
+/// Returns how long the hub appears to have been down recently, in milliseconds. It counts the whole days without a recorded
+/// database size since the earlier of the last two recorded days before today. This is 0 for a hub that runs daily.
+///
+/// Retention does not count this time, because the gap may really be a fast clock, and deletions cannot be undone once the
+/// clock is corrected.
 ///
 /// # Errors
 /// The database failed.

@@ -87,7 +87,8 @@ fn changes(recorded: &Terms, current: &Terms, host: &str) -> Vec<Entry> {
     entries
 }
 
-/// Replays ledger entries to get the terms that are currently recorded.
+/// Returns the latest terms of each sharing agreement in the audit ledger entries `rows`, keyed by (partner, agreement ID). An
+/// agreement whose last entry is a removal is left out.
 fn recorded_terms(rows: &[AgreementEntry]) -> Terms {
     let mut all = Terms::new();
     for row in rows {

@@ -17,7 +17,8 @@ const IDLE: Duration = Duration::from_millis(20);
 /// Maximum number of worker threads of a runtime, not counting one per routed partition.
 pub const THREADS: usize = 6;
 
-/// Returns the builder for both runtimes of a process, with one worker thread per CPU, up to `max_threads`.
+/// Returns a builder for a multi-threaded Tokio runtime with one worker thread per CPU, up to `max_threads`. Both the main
+/// runtime and the one for bulk work are built with it.
 pub fn runtime_builder(max_threads: usize) -> Builder {
     let mut builder = Builder::new_multi_thread();
     builder.enable_all().thread_keep_alive(IDLE).worker_threads(resources::threads(max_threads));
@@ -31,8 +32,8 @@ pub struct BulkRuntime {
 }
 
 impl BulkRuntime {
-    /// Starts the runtime for a process that routes `partitions` partitions. Falls back to the current runtime if threads
-    /// cannot be created.
+    /// Starts the separate Tokio runtime for bulk work, such as mapping and validating records. Its thread limit grows by one
+    /// for each of the `partitions` that this process routes. Falls back to the current runtime if threads cannot be created.
     pub fn start(partitions: u16) -> Self {
         match runtime_builder(THREADS + usize::from(partitions)).thread_name("bulk").build() {
             Ok(runtime) => Self { handle: runtime.handle().clone(), runtime: Some(runtime) },

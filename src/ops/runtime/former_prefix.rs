@@ -39,8 +39,9 @@ impl FormerFiles {
         Ok(())
     }
 
-    /// Returns whether the partner received `dataschema` values without a URL prefix under version 0.2, because its file lacked
-    /// `envelope = "standard"`. Without a readable file it returns false, as for all shipped files.
+    /// Returns whether version 0.2 sent this partner `dataschema` values without a URL prefix, because its partner file lacked
+    /// `envelope = "standard"`. The file's last known good copy is preferred to the current file. If neither is readable the
+    /// result is false, as it is for all shipped partner files.
     fn had_bare_names(&self, config: &Config, partner: &str) -> bool {
         let current = || text_file::read(config.paths.partners.join(format!("{partner}.toml"))).ok();
         let file = self.0.get(partner).cloned().or_else(current).and_then(|text| text.parse::<toml::Table>().ok());

@@ -63,10 +63,11 @@ struct PollState {
 }
 
 impl PollState {
-    /// Remembers `current` as the latest poll. Returns `None` unless it differs from `evaluated` and equals the previous poll.
-    /// Otherwise returns whether the coming reload is the second one, which confirms a doubtful first.
+    /// Decides whether to reload, given `current`, the latest snapshot of the watched files. Returns `None` unless it differs
+    /// from `evaluated`, the snapshot last loaded, and is unchanged since the previous call. Otherwise returns `Some(true)` if
+    /// this reload repeats one that had errors or removed a partner, or else `Some(false)`.
     ///
-    /// A pending confirmation lasts for only one poll, so a file that disappears, returns and disappears again starts over.
+    /// A pending repeat lasts for only one poll, so a file that disappears, returns and disappears again starts over.
     fn observe_snapshot(&mut self, current: &FileSnapshot, evaluated: &FileSnapshot) -> Option<bool> {
         let is_stable = *current == std::mem::replace(&mut self.last, current.clone());
         let is_second = std::mem::take(&mut self.needs_confirmation);
@@ -74,9 +75,9 @@ impl PollState {
     }
 }
 
-/// Returns whether the files differ from the evaluated snapshot. A file that became readable counts as changed. A file that
-/// became unreadable does not: it is already loaded, and restarting the roles is risky when other files may be unreadable
-/// too.
+/// Returns whether the watched files in `current` differ from `evaluated`, the snapshot at the last reload attempt. A file that
+/// became readable counts as changed. A file that became unreadable does not: it is already loaded, and restarting the roles is
+/// risky when other files may be unreadable too.
 fn is_changed(current: &FileSnapshot, evaluated: &FileSnapshot) -> bool {
     let mut pairs = current.iter().zip(evaluated);
     current.len() != evaluated.len()
@@ -102,9 +103,9 @@ impl ReloadWatcher {
     /// Waits until the adapter or partner files change, or the database changes which partners get pseudonymous record keys,
     /// and returns the reloaded hub.
     ///
-    /// A load with errors is repeated once, so that a transient read failure cannot keep an agreement from ending. Neither can
-    /// an error in another file. If errors persist, a partner with an invalid file stays unchanged, an invalid adapter or
-    /// schema keeps all adapters and schemas unchanged, and everything else is applied.
+    /// A load with errors is repeated once, in case a read failure was transient. If errors persist, the valid changes are
+    /// still applied, so that an error in another file cannot keep an agreement from ending. A partner with an invalid file
+    /// stays unchanged. An invalid adapter or schema keeps all adapters and schemas unchanged.
     pub async fn next(&mut self, hub: &Arc<Hub>) -> Arc<Hub> {
         let mut polls = PollState { last: self.evaluated.clone(), needs_confirmation: false };
         // A task of its own, so that a slow database does not delay changed files. Dropping the set aborts it.
@@ -239,9 +240,11 @@ fn adapters(hub: &Hub, registry: &SchemaRegistry) -> Result<Vec<Arc<AdapterSpec>
     if faults.is_empty() { Ok(adapters) } else { Err(faults) }
 }
 
-/// Fallback for when the reloaded hub `changed` fails to start: returns the old hub with only the partner changes applied.
-/// Returns `None` unless the partner files still match those of `changed`. A file may by now be half written or briefly
-/// missing, and a single read must not end a partner.
+/// Returns the old `hub` with only its partner files reloaded, as a fallback when the fully reloaded hub `changed` fails to
+/// start.
+///
+/// Returns `None` if the partner files are unchanged, cannot be loaded or no longer match those of `changed`. A file may by now
+/// be half written or briefly missing, and a single read must not remove a partner.
 pub async fn with_partners_alone(hub: &Arc<Hub>, changed: &Hub) -> Option<Arc<Hub>> {
     let shared = Arc::clone(hub);
     let (reloaded, faults) = tokio::task::spawn_blocking(move || partners_alone(&shared)).await.ok()??;
@@ -308,8 +311,8 @@ async fn changed_schemes(hub: Arc<Hub>) -> Arc<Hub> {
 }
 
 /// Returns whether the `stored` subject schemes (whether a partner receives source keys or pseudonyms) differ from the `used`
-/// ones, which requires a restart of the roles. Rows for partners unknown to this process count only if they are `Moving`, on
-/// which all routers must agree.
+/// ones, which requires a restart of the roles. An entry missing from `used` counts only if it is `Moving` (switching to
+/// pseudonyms), because all routers must agree on that.
 fn schemes_differ(used: &Schemes, stored: &Schemes) -> bool {
     stored.iter().any(|(pair, scheme)| used.get(pair).map_or(*scheme == Scheme::Moving, |used| used != scheme))
 }

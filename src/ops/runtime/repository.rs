@@ -23,8 +23,8 @@ pub(crate) struct HourlyTotals {
     pub delivered: i64,
 }
 
-/// Stores the running totals of received and delivered records under `hour`. Of the rows up to `baseline_hour`, keeps only the
-/// newest. Both parameters are hours since 1970.
+/// Stores the running totals of received and delivered records as the snapshot for `hour`, and deletes old snapshots. The
+/// newest one at or before `baseline_hour` and all later ones stay. Both parameters are hours since 1970.
 pub(crate) async fn record_hourly_totals(store: &Store, hour: i64, baseline_hour: i64) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     // Store the very first snapshot under the previous hour, so that earlier traffic is not attributed to this one.

@@ -96,9 +96,9 @@ pub async fn verify(hub: &Hub, outcome: &str, request_no: &str, by: &str) -> Res
     start_verification(hub, outcome, Some(request_no), by, other_kinds(hub, by)).await
 }
 
-/// Starts an asset verification of the fictitious citizen for `outcome`, on behalf of the caller `by`. It queries bank
-/// accounts, through which the simulated banks produce the outcome, plus any extra query `kinds`. Returns the number of queries
-/// created, or 0 for a duplicate request.
+/// Starts a sandbox asset verification for the caller `by`. `outcome`, such as `found`, selects the fictitious citizen for whom
+/// the simulated banks give that result. Bank accounts are always queried, plus any extra query `kinds`. Returns the number of
+/// queries created, or 0 for a duplicate request.
 async fn start_verification(
     hub: &Hub,
     outcome: &str,
@@ -134,8 +134,9 @@ pub async fn records(hub: &Hub, partner: &str) {
     }
 }
 
-/// Triggers an event of `dataset` for a partner. `name` distinguishes it from other triggers. Returns the event ID, or the
-/// request number for a verification query.
+/// Sends a sandbox partner an example event of `dataset`, or starts a verification for `asset-query`. `name` makes the event
+/// unique and serves as the verification's request number. Returns JSON with the `event` ID, or with `request_no` and the
+/// number of `queries`.
 ///
 /// # Errors
 /// The partner does not receive this dataset, or no example record could be built.

@@ -23,7 +23,8 @@ impl Hub {
         Mailboxes::new(self.store.clone(), self.keys.clone())
     }
 
-    /// Returns the context of asset verification: the database, the keys and the list of providers.
+    /// Returns the database, keys and provider list with which asset verification requests are handled. Despite its name, this
+    /// is unrelated to reconciliation (`civilhub books`).
     pub fn books(&self) -> VerificationStore {
         VerificationStore {
             store: self.store.clone(),

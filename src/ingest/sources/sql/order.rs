@@ -15,8 +15,9 @@ use crate::{Error, watermark::WatermarkFormat};
 use mapping::data::RowData;
 
 impl SortProfile {
-    /// Returns whether a page sorted by the text column `column` may move the cursor past unread counter values, as when `9900`
-    /// directly follows `990`.
+    /// Returns whether the page `rows` may have skipped counter values because the database sorts the watermark `column` as
+    /// text. For example, `9900` then directly follows `990`. The main sign is that the counters in the page and the cursor
+    /// differ in length. Always false once the column is zero-padded.
     fn may_skip(&self, cursor: &Cursor, rows: &[RowData], column: &str) -> bool {
         if self.padded.is_some() || self.measure_at.is_none() {
             return false;
@@ -35,10 +36,11 @@ impl SortProfile {
 }
 
 impl Table {
-    /// Fetches up to `limit` rows from `start`, with watermarks up to `upper`, and returns them with whether more may follow.
+    /// Fetches one page of up to `limit` rows from `start`, with watermarks up to `upper`. Returns the rows, and `true` if more
+    /// may follow.
     ///
-    /// If string order may have skipped counter values, the page is read again with zero padding. Other pages are not padded
-    /// while the lengths are unknown, because a table too large to probe can only be read through its index.
+    /// If sorting counters as text may have skipped values, the page is read again with zero-padded counters. Padding is not
+    /// applied merely because the counters' lengths are unknown: a table too large to probe can only be read through its index.
     pub async fn page(
         &self,
         connection: &Connection,
@@ -61,8 +63,10 @@ impl Table {
         }
     }
 
-    /// Copies the probed sort properties from `previous`, an earlier definition of this table, if they are still valid. A table
-    /// is reloaded after each failure, which should not trigger another full column scan.
+    /// Copies what `probe_order` found out (where NULL sorts, and whether counters need zero padding) from `previous`, an
+    /// earlier definition of this table. Does nothing if that result has expired or the `watermark` column changed its type.
+    ///
+    /// A table is reloaded after each failure, which should not trigger another full column scan.
     pub fn keep_order(&mut self, previous: Option<Self>, watermark: &str) {
         if let Some(previous) = previous
             && previous.order.is_measured

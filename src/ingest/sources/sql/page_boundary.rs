@@ -13,7 +13,7 @@ use crate::{BadRow, Batch, Error, window::fingerprint};
 use errors::Fault;
 use mapping::data::RowData;
 
-/// Returns the values of the `key` columns of a row, as stored in a cursor.
+/// Returns the row's values in the `key` columns as strings for a paging cursor. NULL becomes the marker `query::NULL`.
 pub(super) fn cursor_key(row: &RowData, key: &[String]) -> Vec<String> {
     key.iter().map(|column| row.text(column).unwrap_or(query::NULL).to_owned()).collect()
 }
@@ -33,8 +33,10 @@ fn common_prefix_len(row: &[String], other: &[String]) -> usize {
 }
 
 impl Table {
-    /// Truncates a full page, sorted by `columns`, to a row after which the next page can safely start. `next` is the
-    /// following row, if known. If no row is certain to be safe, this is tested with queries.
+    /// Shortens a full page, sorted by `columns`, so that a cursor made from its last row skips no rows. This matters only if
+    /// the driver may have rounded or garbled that row's values. `next` is the row after the page, if known.
+    ///
+    /// If no row is certain to be safe, candidates are tested with queries.
     pub(super) async fn end_page(
         &self,
         connection: &Connection,
@@ -70,8 +72,9 @@ impl Table {
         Err(stuck_page_error(&self.name))
     }
 
-    /// Returns the index of the last row after which the next page can start without skipping a row, if any. `texts` holds each
-    /// row's values of the sort `columns`. With `must_advance`, that row must also sort after the first.
+    /// Returns the index of the last row that can serve as the next page's cursor without skipping a row, or `None` if there is
+    /// none. `texts` holds each row's values of the sort `columns`. With `must_advance`, a row with rounded or garbled values
+    /// must also clearly sort after the page's first row.
     fn last_safe_row(&self, columns: &[String], texts: &[Vec<String>], must_advance: bool) -> Option<usize> {
         texts.windows(2).rposition(|pair| match self.reliable_columns(columns, &pair[0]) {
             Some(reliable) => {
@@ -82,11 +85,11 @@ impl Table {
         })
     }
 
-    /// Returns how many leading sort columns reliably position a row that may have a rounded or garbled value, or `None` if all
-    /// values are exact.
+    /// Returns how many leading sort `columns` can be trusted in a cursor made from `row`, or `None` if all its values are
+    /// exact.
     ///
-    /// A cursor made from this row may land anywhere among the rows that share these columns. A rounded value keeps its order,
-    /// but a garbled value does not.
+    /// The count stops before a value that charset conversion may have garbled, or after one that may be rounded, since
+    /// rounding keeps the order. The cursor may land anywhere among the rows that share the trusted columns.
     fn reliable_columns(&self, columns: &[String], row: &[String]) -> Option<usize> {
         columns.iter().zip(row).enumerate().find_map(|(at, (column, text))| {
             if self.may_garble(text) { Some(at) } else { self.may_round(column, text).then_some(at + 1) }

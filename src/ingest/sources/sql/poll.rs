@@ -68,7 +68,8 @@ impl SqlSource {
         if self.kind.is_counter() { None } else { self.kind.format_units(tomorrow, "") }
     }
 
-    /// Returns the column by which `table` is polled.
+    /// Returns the name of the watermark column by which `table` is polled, and whether it holds timestamps that the database
+    /// compares as text.
     pub(super) fn watermark_column(&self, table: &Table) -> super::query::WatermarkColumn<'_> {
         super::query::WatermarkColumn { name: &self.watermark, has_text_times: self.has_text_times(table) }
     }

@@ -39,7 +39,8 @@ pub struct WatermarkColumn<'a> {
 }
 
 impl<'a> WatermarkColumn<'a> {
-    /// Creates a watermark column that does not hold timestamps as text.
+    /// Describes the watermark column `name` for the query builders, with `has_text_times` off: its values are not timestamps
+    /// stored as text.
     pub fn plain(name: &'a str) -> Self {
         Self { name, has_text_times: false }
     }
@@ -74,10 +75,11 @@ pub fn page(
     ordered_query(builder, conditions, table, watermark, key, upper, limit)
 }
 
-/// Builds queries that each return the first rows of the [`page`] query, ordered from the narrowest to the full page query.
+/// Builds the queries for one page, the most selective first and the full [`page`] query last. Each earlier query returns only
+/// the start of that page, by requiring the cursor's watermark and leading key values.
 ///
-/// An index seeks only to the watermark and is then scanned up to the key, so with many equal watermarks each page gets slower.
-/// With equality on the preceding columns, it can seek to a key column too.
+/// These extra queries help when many rows share a watermark. An index otherwise seeks only to the watermark and scans up to
+/// the key, so each page gets slower.
 pub fn page_prefixes(
     table: &Table,
     watermark: WatermarkColumn<'_>,
@@ -133,8 +135,9 @@ fn order(table: &Table, watermark: &str, key: &[String]) -> String {
     std::iter::once(watermark).chain(others).map(|column| table.column(column)).collect::<Vec<_>>().join(", ")
 }
 
-/// Builds the query for the rows that paging by watermark up to the cursor `end` did not return, ordered by key. It starts
-/// after the key values `after` unless they are empty.
+/// Builds the query for rows that paging by watermark missed when it stopped at the cursor `end`. Their watermark is NULL,
+/// sorts after `end`, or is a text timestamp that does not sort chronologically. Rows are ordered by `key`, starting after the
+/// key values `after` unless those are empty.
 pub fn remaining_rows(
     table: &Table,
     watermark: WatermarkColumn<'_>,
@@ -197,8 +200,8 @@ pub fn count_lengths(table: &Table, column: &str) -> Query {
     Query { sql: count(table, &format!("DISTINCT {length}"), &format!("{length} > 0")), args: Vec::new() }
 }
 
-/// Builds a query that returns NULL and 1 in the database's sort order. It borrows a row from the table, and returns nothing
-/// if that is empty.
+/// Builds a query that shows whether the database sorts NULL first or last: it returns the two rows NULL and 1, sorted. Both
+/// are selected from one arbitrary row of `table`, so an empty table gives no rows.
 pub fn null_order_probe(table: &Table, column: &str) -> Query {
     let row = table.dialect.select_with_limit(&table.column(column), &table.relation(), 1);
     let sql = format!("SELECT 1 FROM ({row}) a UNION ALL SELECT CAST(NULL AS INTEGER) FROM ({row}) b ORDER BY 1");

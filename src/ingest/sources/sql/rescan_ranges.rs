@@ -28,8 +28,9 @@ impl RescanRanges {
         self.end.is_none()
     }
 
-    /// Adds `places`, a watermark range that a poll's overlap did not cover, to the ranges waiting for a reread. Every poll
-    /// reports the range until newer rows arrive, but each part is reread only once.
+    /// Schedules the watermark range `places` for a reread, because a poll's overlap could not cover it and may miss late
+    /// commits in it. The part that was added before is ignored, since every poll reports the same range until newer rows
+    /// arrive. `now` is in Unix milliseconds.
     pub fn add_range(&mut self, places: Range<i64>, now: i64) {
         let places = places.start.max(self.end.unwrap_or(i64::MIN))..places.end;
         if !places.is_empty() {

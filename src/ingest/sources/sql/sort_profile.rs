@@ -34,7 +34,8 @@ impl SortProfile {
         self.enum_by_text.as_deref() == Some(column)
     }
 
-    /// Returns a value in the form in which it is compared with `column`, zero-padded if necessary.
+    /// Prepares `value` for an SQL comparison with `column`. If that column holds text counters that are compared zero-padded,
+    /// the value is trimmed and padded to the same width. Otherwise it is unchanged.
     pub fn value(&self, column: &str, value: &str) -> String {
         if self.is_padded(column) { format!("{:0>PADDED_WIDTH$}", value.trim()) } else { value.to_owned() }
     }

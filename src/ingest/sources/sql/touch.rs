@@ -29,7 +29,8 @@ pub struct ChildWatermark {
 }
 
 impl ChildWatermark {
-    /// Parses the `touch` option, `<table>.<column>`, where the table must be one of `children`.
+    /// Parses the `touch` option, `<table>.<column>`: the child table and change time column to poll, so that a parent row is
+    /// emitted again when only its child rows change. Fails unless the table is one of `children`.
     pub fn new(given: &str, children: &[ChildTable]) -> Result<Self, Fault> {
         let found = given.rsplit_once('.').and_then(|(table, column)| {
             Some((children.iter().position(|child| child.table_name.eq_ignore_ascii_case(table))?, column))
@@ -59,7 +60,9 @@ impl ChildWatermark {
 }
 
 impl SqlSource {
-    /// Initializes the separate cursor that polls the `touch` child table for changes, unless `state` already has one.
+    /// Creates in `state` the cursor that polls a child table for changes (the `touch` option), unless it exists or the option
+    /// is unset. On a source's first read it starts at the newest child change. If the option was added later, the cursor first
+    /// seeks the end of the child table.
     pub(super) async fn init_child_cursor(&self, state: &mut PollState) -> Result<(), Error> {
         let Some((touch, table)) = self.touch.as_ref().and_then(|touch| Some((touch, touch.table.as_ref()?))) else {
             return Ok(());
@@ -132,8 +135,9 @@ impl SqlSource {
         Ok(full)
     }
 
-    /// Fetches the parent rows whose join values with `child` are in `parents`, nests their child rows, and adds those that
-    /// have changed to `batch`.
+    /// Adds to `batch` the changed parent rows that the foreign key values `parents`, from the table `child`, refer to. Each
+    /// row is fetched from `table` with all its child rows nested. Parents whose watermark is empty or more than a day ahead
+    /// are skipped, as in normal polling.
     async fn emit_parents(
         &self,
         table: &Table,

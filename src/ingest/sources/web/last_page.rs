@@ -8,8 +8,9 @@ use errors::Fault;
 /// The tolerated error in a reported total, in rows. Totals change during paging.
 const TOTAL_TOLERANCE: u64 = 2;
 
-/// Returns whether the `read` rows so far reach the server's reported `total`. A total below `rows`, the size of its own page,
-/// is ignored, because some servers count only on the first page and report 0 afterwards.
+/// Returns whether `read`, the number of rows read so far, has reached the `total` that the server reported. Returns `false`
+/// without a total, or if it is below `rows`, the current page's row count. Some servers count only on the first page and
+/// report 0 afterwards.
 pub fn is_reached(total: Option<u64>, read: u64, rows: u64) -> bool {
     total.is_some_and(|total| (rows..=read).contains(&total))
 }
@@ -46,14 +47,16 @@ impl RepeatedRows {
         self.rows.insert(row);
     }
 
-    /// Returns whether the rows that repeat across pages probably displace other rows, because the same rows repeated in
-    /// `before`, the previous read of these pages. A list that merely shifts repeats different rows each time.
+    /// Returns whether the server's paging probably hides some rows by returning others on several pages. The sign is that the
+    /// same rows, more than two, also repeated in `before`, the previous read. A list that merely shifts repeats different rows
+    /// each time. Returns `false` if a single page contained duplicates.
     pub fn hide_rows(&self, before: &Self) -> bool {
         !self.has_duplicates && self.rows.len() as u64 > TOTAL_TOLERANCE && self.rows == before.rows
     }
 
-    /// Returns whether the rows that repeat across pages are explained by a server that sorts by time alone, because they
-    /// repeat among equal timestamps. With other timestamps between them, they may be real duplicates.
+    /// Returns whether more than two rows repeated within a stretch of equal timestamps. That suggests a server that sorts by
+    /// time alone and orders ties differently for each page. Repeats with other timestamps between them are not counted,
+    /// because they may be real duplicates.
     pub fn are_explained_by_ties(&self) -> bool {
         self.tied > TOTAL_TOLERANCE
     }
@@ -114,13 +117,15 @@ impl LastPageDetector {
         self.longest = self.longest.max(rows);
     }
 
-    /// Returns whether a null in place of the next page's row list may mean that the rows have ended. `total` is the row count
-    /// reported in that response.
+    /// Returns whether a response with null instead of a row list can be accepted as the end of the pages. The previous page
+    /// must have looked like the last, or no rows have arrived and this response reports a `total` of 0. Always false after a
+    /// next-page link.
     pub fn may_be_null(&self, total: Option<u64>) -> bool {
         !self.has_link && (self.looks_last || (self.longest == 0 && total == Some(0)))
     }
 
-    /// Returns whether the last non-empty page was full although the server's reported total indicates more rows.
+    /// Returns whether paging seems to have ended too early: the last non-empty page was full, and the server's reported total
+    /// indicates more rows after it.
     pub fn is_cut(&self) -> bool {
         self.is_cut_short
     }
@@ -134,8 +139,9 @@ impl LastPageDetector {
         (self.is_cut_short || (missing > TOTAL_TOLERANCE && missing >= length.min(total / 10))).then_some(total)
     }
 
-    /// Returns the server's reported total if every row received so far counts towards it. Returns `None` if the pages exceed
-    /// that total or the `requested` page size, because such pages overlap without losing rows.
+    /// Returns the total row count that the server reported, if the pages received agree with it. Returns `None` without a
+    /// total, if more rows than that arrived, or if a page exceeded the `requested` size. Such pages overlap without losing
+    /// rows.
     pub fn total_if_consistent(&self, requested: u64) -> Option<u64> {
         let given = self.first?.saturating_sub(1).saturating_mul(self.longest).saturating_add(self.given);
         self.total.filter(|total| given <= *total && self.longest <= requested)
@@ -148,8 +154,11 @@ impl LastPageDetector {
         !is_empty && self.rows.len() == known
     }
 
-    /// Returns whether the server's `rejection` of the next page may just mean that no page is left. Some services treat paging
-    /// past the end as an error.
+    /// Returns whether `rejection`, the server's error for the next page, may just mean that no page is left. Some services
+    /// treat paging past the end as an error.
+    ///
+    /// The previous page must have been shorter than requested and have no next-page link. Authentication failures never count,
+    /// nor does a page as long as earlier ones while the total indicates more rows.
     pub fn may_mean_end(&self, rejection: &Fault) -> bool {
         self.short && !self.has_link && !is_auth_failure(rejection) && !(self.as_long && self.unread)
     }
@@ -164,8 +173,8 @@ impl LastPageDetector {
         self.longest > 0 && self.total.is_some_and(|total| number.saturating_mul(self.longest) < total)
     }
 
-    /// Returns whether an apparent end of the pages may be a failure with more rows behind it: the last page was as long as any
-    /// before it, or the reported total indicates more.
+    /// Returns whether more rows may follow the latest page even if paging seems to end there. That is so if the page was as
+    /// long as the longest earlier one, or the server's reported total indicates more rows.
     pub fn is_in_doubt(&self) -> bool {
         self.as_long || self.unread
     }

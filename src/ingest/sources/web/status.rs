@@ -16,8 +16,9 @@ pub struct StatusCheck {
 }
 
 impl StatusCheck {
-    /// Checks the success flag and return code of one API response. If the response has rows, remembers them as this server's
-    /// way of reporting success.
+    /// Fails if the success flag or return code in an API response's body reports a failure. A response with rows fails only on
+    /// a false flag. Otherwise its `status` is remembered as this server's way of reporting success, to judge later responses
+    /// without rows.
     ///
     /// # Errors
     /// The response reports a failure.

@@ -155,8 +155,9 @@ fn withdraw(section: &Section<'_>, when: DisclosureMode) -> bool {
     withdraw
 }
 
-/// Returns the kinds of asset query, such as `DEPOSIT`, that the person concerned must have authorised. Returns `None` if the
-/// agreement's `authorisation` is absent or a boolean.
+/// Parses an agreement's `authorisation` list: the kinds of asset query, such as `DEPOSIT`, that the person concerned must have
+/// authorised. Returns `None` if the setting is absent or a boolean. Reports an error unless it is a non-empty list in an
+/// on-request agreement.
 fn scope(section: &Section<'_>, when: DisclosureMode) -> Option<Vec<String>> {
     let value = section.get("authorisation").filter(|value| value.get_ref().as_bool().is_none())?;
     if value.get_ref().as_array().is_none_or(|list| list.iter().next().is_none()) {

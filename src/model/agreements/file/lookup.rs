@@ -44,7 +44,8 @@ pub(super) fn resolve_url(section: &Section<'_>, lookup: &SecretResolver<'_>, ur
     }
 }
 
-/// Handles an unset variable: reports an error if the partner must be reachable, and otherwise marks it unreachable.
+/// Handles a partner file setting `key` that names the unset environment `variable`. Reports an error if `lookup.required` is
+/// set, and otherwise only marks the partner as unreachable.
 fn unset(section: &Section<'_>, lookup: &SecretResolver<'_>, key: &str, variable: &str) {
     let reason = Unreachable::Unset(variable.to_owned());
     if lookup.required {

@@ -78,9 +78,9 @@ fn within(section: &Section<'_>) -> AnswerDeadline {
     })
 }
 
-/// Returns default settings for answering verification queries, for a partner file without `[provider]`. If its `asset-query`
-/// agreement names a bank in `bank_codes`, the partner answers account queries with that bank's format and deadline. Otherwise
-/// returns `None`.
+/// Derives the settings for answering verification queries when a partner file has no `[provider]` table. If its on-request
+/// `asset-query` agreement filters on a bank from the `bank_codes` list, the partner answers account queries with that bank's
+/// deadline and, unless `format` is given, its format. Otherwise returns `None`.
 fn bank_defaults(agreements: &[Agreement], format: Option<String>) -> Option<ProviderSettings> {
     let query_agreement =
         agreements.iter().find(|agreement| agreement.dataset == QUERY && agreement.when == DisclosureMode::Requested)?;

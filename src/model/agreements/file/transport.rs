@@ -161,7 +161,8 @@ fn mailbox(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Mailbox {
     Mailbox { tokens, capacity }
 }
 
-/// Returns the fallback transport for a partner without an endpoint: a mailbox that signed requests can read.
+/// Replaces the transport of an unreachable partner with a mailbox (the pull API). The new mailbox has no tokens, so only
+/// signed requests can read it. A transport that is already a mailbox is returned unchanged.
 pub(super) fn mailbox_only(transport: Transport) -> Transport {
     match transport {
         Transport::Mailbox(mailbox) => Transport::Mailbox(mailbox),

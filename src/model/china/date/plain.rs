@@ -5,7 +5,8 @@ use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time, UtcOffset};
 use super::{digits, number};
 use crate::clock::CHINA;
 
-/// Parses a numeric date and time, keeping the zone in which it is written.
+/// Parses a numeric date with an optional time, such as `20170703` or `2017-07-03 09:00:00Z`. A stated zone is kept, and the
+/// default is China Standard Time. A date alone means midnight. Returns `None` for other text.
 pub(super) fn parse_time(text: &str) -> Option<OffsetDateTime> {
     if let Some(length) = digits(text) {
         return compact(text, length);

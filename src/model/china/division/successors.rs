@@ -57,8 +57,8 @@ pub(super) fn add<'l>(lines: impl Iterator<Item = &'l AddedRow>, is_known: impl 
     Ok(())
 }
 
-/// Returns the code that a division had in `year`, without zero padding (its [`stem`]). For `220381` and `220184`, that is the
-/// first until 2019 and the second afterwards.
+/// Returns the code that the division `code` had in `year`, without zero padding (its [`stem`]). For example, `220381` became
+/// `220184` in 2020, so either code gives `220381` for 2019 and `220184` for 2020.
 ///
 /// A township does not follow its county's change, because its own digits may have changed too. Do not use this for access
 /// control, which applies to the explicitly named codes.

@@ -42,7 +42,8 @@ fn year(line: &str) -> Option<(i32, BTreeSet<Date>)> {
     Some((year, with_substitute_days(&holidays)))
 }
 
-/// Returns the holidays plus the substitute days for those that fall on a weekend or overlap.
+/// Returns all days of `holidays`, plus one substitute day off for each that falls on a weekend or on another holiday. The
+/// substitute is the first free weekday after that holiday ends.
 fn with_substitute_days(holidays: &[Vec<Date>]) -> BTreeSet<Date> {
     let mut off: BTreeSet<Date> = holidays.iter().flatten().copied().collect();
     let mut counted = BTreeSet::new();

@@ -14,8 +14,8 @@ use crate::{
 };
 
 impl Event {
-    /// Fills in the fields of a `person` record that the router derives from the event alone: `source_refs` and the default
-    /// of `alive`.
+    /// Fills in two fields of a `person` record: sets `source_refs` to the event's source system and record key, and sets
+    /// `alive` to true if it is missing.
     pub fn complete_person(&mut self) {
         let source = json!([{ "system": self.system_name(), "key": self.subject }]);
         if let Some(record) = self.data.record.as_object_mut() {
@@ -24,10 +24,10 @@ impl Event {
         }
     }
 
-    /// Returns whether the event is a bank's result (paid or returned) for an assistance payment.
+    /// Returns whether the event is a bank's result for an assistance payment: status `PAID` or `RETURNED`, with the bank's
+    /// `return_code` and without `sent_at`.
     ///
-    /// The paying system's own row does not count, because it may be sent again after a return, which makes the return stale.
-    /// That row is recognised by having `sent_at`, or by lacking the bank's return code.
+    /// This excludes the paying system's own row, which may be sent again after a return and then makes that return stale.
     pub fn is_bank_answer(&self) -> bool {
         let (record, remarks) = (&self.data.record, &self.data.quality);
         self.dataset_name() == "assistance-payment"
@@ -46,8 +46,8 @@ impl<R> Event<R> {
         object_of(self.id.as_str(), &self.source, &self.object_schema(), &self.subject)
     }
 
-    /// Returns the schema name that identifies the record across its versions: `dataschema`, or its version 1 if the event's
-    /// version only widens that.
+    /// Returns the schema name from which the source record's stable id is derived. That is `dataschema`, or version 1 of it if
+    /// the event's `widens` flag is set. A version that only widens version 1 thus keeps the same record ids.
     pub fn object_schema(&self) -> Cow<'_, str> {
         if self.widens { first_version(&self.dataschema) } else { Cow::Borrowed(self.dataschema.as_str()) }
     }
@@ -115,19 +115,21 @@ impl<R> Event<R> {
         if self.is_deletion() { 0 } else { self.division.parse().unwrap_or(0) }
     }
 
-    /// Returns whether the event moves its record out of the [division](Self::area) with the code `previous`, so that other
-    /// partners and offices may need it. An ancestor of the previous division is only less precise and is not a move.
+    /// Returns whether the event puts its record in another [division](Self::area) than `previous`, so that other partners and
+    /// offices may need it. A change to an ancestor, such as from a village to its county, is only less precise and gives
+    /// `false`. So does an unknown code (0) on either side.
     pub fn moves_from(&self, previous: i64) -> bool {
         let area = self.area();
         let level = [10_000_000_000, 100_000_000, 1_000_000, 1_000].into_iter().find(|level| area % level == 0).unwrap_or(1);
         previous != 0 && area != 0 && area / level != previous / level
     }
 
-    /// Returns whether this is a delete from a county that the record has already left, given the [division code](Self::area)
-    /// and sequence (version number) of its stored version.
+    /// Returns whether this event is a delete from a county other than the one that the record is now in. `area` and `sequence`
+    /// are the [division code](Self::area) and version number of the stored version.
     ///
-    /// A person who moves is deleted in the old county with the same sequence. A later delete may follow a move that the hub
-    /// has not seen, so it counts only if its source keeps counties separate.
+    /// The delete must have the same sequence, as when a person who moves is deleted in the old county. Any other delete may
+    /// follow a move that the hub has not seen. It counts only with the remark `deleted-in-its-county`, from a source that
+    /// keeps counties separate.
     pub fn is_delete_in_other_county(&self, area: i64, sequence: i64) -> bool {
         // A county whose code has changed is still the same county.
         let newest = |county: i64| division::stem_in(&county.to_string(), i32::MAX).to_owned();

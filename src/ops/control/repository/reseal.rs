@@ -50,7 +50,8 @@ enum KeyColumnType {
 }
 
 impl KeyColumnType {
-    /// Wraps a SQL text expression in a cast to this type.
+    /// Returns SQL that casts the text expression `text` to this key column type, `BIGINT` or `tid`. For a text column the
+    /// expression is unchanged.
     fn of(self, text: &str) -> String {
         match self {
             Self::Text => text.to_owned(),

@@ -15,9 +15,11 @@ static TABLES: LazyLock<BTreeMap<&str, Vec<String>>> = LazyLock::new(|| {
     assets::FILES.iter().filter_map(tables).collect()
 });
 
-/// Returns whether `program` is identical to a shipped script of its system, and the adapter still has all shipped code
-/// tables. Compilation depends on nothing else, and the test suite compiles all shipped scripts. In a build with a broken
-/// one, the error appears at its first row.
+/// Returns whether the mapping script `program` is known to compile, because it is identical to a built-in script of its source
+/// system and the adapter still has all built-in code tables.
+///
+/// Compilation depends on nothing else, and the test suite compiles all built-in scripts. In a build with a broken one, the
+/// error appears at its first row.
 pub fn is_shipped(program: &str, context: &MapContext) -> bool {
     let folder = format!("adapters/{}/", context.system);
     let is_identical =

@@ -14,8 +14,9 @@ const DROP_GRACE: Duration = Duration::from_secs(3);
 pub(super) struct DepthFilter(BTreeMap<String, Instant>);
 
 impl DepthFilter {
-    /// Returns the depth to report for a queue, given the `observed` depth, the `previous` one, and the number of messages that
-    /// this process has `settled` since. A drop below `previous - settled` is ignored for [`DROP_GRACE`].
+    /// Returns the depth to report for a queue, hiding brief unexplained drops. The expected depth is `previous` minus the
+    /// messages that this process has `settled` since. If `observed` is lower, the expected depth is returned until the drop
+    /// has lasted [`DROP_GRACE`]. Otherwise `observed` is returned.
     pub(super) fn plausible_depth(&mut self, queue: &str, observed: u64, previous: u64, settled: u64, now: Instant) -> u64 {
         let expected = previous.saturating_sub(settled);
         if observed >= expected {

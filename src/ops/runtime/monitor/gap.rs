@@ -24,9 +24,10 @@ impl Unrouted {
         Ok(Self { records, waiting, written_off })
     }
 
-    /// Returns the number of unrouted records that the queues cannot account for. It subtracts the larger of two queue depths:
-    /// the one before this snapshot, and `waiting` from the next sample. With a single sample, a growing or shrinking backlog
-    /// would look like a gap.
+    /// Returns how many records were ingested but are neither routed nor in a queue, and so may be lost.
+    ///
+    /// It subtracts the larger of two queue depths from this snapshot's unrouted records: the depth just before the snapshot,
+    /// and `waiting` from the next sample. With a single sample, a growing or shrinking backlog would look like a loss.
     pub(super) fn gap(&self, waiting: u64) -> u64 {
         self.records.saturating_sub(self.waiting.max(waiting))
     }

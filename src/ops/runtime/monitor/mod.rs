@@ -55,8 +55,11 @@ const SUM_EVERY: u32 = 60;
 /// Number of samples between purges of long-dead process records.
 const FORGET_EVERY: u32 = 3600;
 
-/// Keeps the database health metric current while the monitor loop is itself waiting for the database. Like `/readyz`, it
-/// costs nothing while writes succeed, and a database that accepts other writes counts as busy and not as unavailable.
+/// Checks periodically, forever, whether the database accepts writes, and updates its health metric. This keeps the metric
+/// current while the monitor loop is itself waiting for the database.
+///
+/// Like `/readyz`, the check costs nothing while writes succeed, and a database that accepts other writes counts as busy and
+/// not as unavailable.
 async fn probe_database(store: &Store) -> Infallible {
     loop {
         tokio::time::sleep(PROBE_TIMEOUT).await;

@@ -54,8 +54,9 @@ impl DatabaseMarker {
         self.made == previous.made && self.restored <= previous.restored && self.rows < previous.rows
     }
 
-    /// Returns whether this marker belongs to a different database than `previous`, with fewer ledger rows and no newly
-    /// declared restore. A migration to PostgreSQL does not count, because it copies all rows.
+    /// Returns whether the database was swapped for a different, smaller one since the marker `previous` was written. It must
+    /// have another first migration time, fewer audit ledger rows and no newly declared restore. A migration to PostgreSQL does
+    /// not count, because it copies all rows.
     fn replaces(&self, previous: &Self) -> bool {
         self.made != previous.made && self.restored <= previous.restored && self.rows < previous.rows
     }
@@ -66,8 +67,9 @@ impl DatabaseMarker {
     }
 }
 
-/// Checks, before any role starts, whether the database was restored from a backup without `civilhub restored`. If so, logs it
-/// and does what that command does. Also warns if the clock went backwards.
+/// Detects at startup whether the database was restored from a backup without running `civilhub restored`. If so, logs an
+/// error, records the restore and advances the mailbox cursors, as that command does. Also warns if the clock went backwards.
+/// Call this before any role starts.
 ///
 /// This is safe in several processes at once and next to running ones, because each moves the mailbox cursors only forward and
 /// under their locks.

@@ -124,7 +124,8 @@ async fn count(store: &Store) -> Result<DeadLetterCounts, Error> {
     Ok(counts)
 }
 
-/// Builds the display statistics from the sample `now`, with rates since `before`.
+/// Builds the live throughput report: counts and rates per source system and queue, role liveness and dead letters. Counts come
+/// from the sample `now`, and rates are per second since the sample `before`.
 pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport {
     let seconds = ((now.at - before.at).max(1) as f64) / 1000.0;
     let rate = |now: i64, before: Option<i64>| ((now - before.unwrap_or(now)).max(0) as f64 / seconds * 10.0).round() / 10.0;

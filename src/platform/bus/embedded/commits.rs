@@ -47,10 +47,11 @@ impl Commit {
     }
 }
 
-/// Returns the bytes after the item at the start of `bytes`.
+/// Skips the item at the start of `bytes`, part of a storage engine journal, and returns the rest. Returns `None` if no
+/// complete item starts there.
 ///
-/// An item has ten bytes for kind, compression and keyspace. Then come the lengths of the key, the value and the stored value,
-/// and then the key and the stored value.
+/// After its tag, an item has ten bytes for kind, compression and keyspace. Then come the lengths of the key, the value and the
+/// stored value, and then the key and the stored value.
 fn skip_item(bytes: &[u8]) -> Option<&[u8]> {
     let (key_length, rest) = bytes.strip_prefix(&[ITEM])?.get(10..)?.split_first_chunk()?;
     let (value_length, rest) = rest.get(4..)?.split_first_chunk()?;

@@ -20,8 +20,8 @@ pub(super) struct JournalGuard {
 }
 
 impl JournalGuard {
-    /// Creates a guard from the file metadata of the lock file and the newest journal in the bus folder `dir`, which has just
-    /// been opened.
+    /// Creates a guard that detects when the files of the just opened bus folder `dir` are deleted, moved or replaced. It
+    /// remembers the file metadata of the lock file and the newest journal, and fails if either is missing.
     pub(super) fn of(dir: &Path) -> io::Result<Self> {
         let lock = fs::metadata(dir.join("lock"))?;
         let journals = entries(dir)?.into_iter().filter(|path| journal::is_journal(path));

@@ -49,8 +49,9 @@ pub(super) struct QueueRecord {
 }
 
 impl QueueRecord {
-    /// Serialises the queue metadata as big-endian numbers: the queue ID, `next`, the first unacknowledged sequence number,
-    /// `delivery_mark` and the unacknowledged count. The start and end of each later range of acknowledged messages follow.
+    /// Serialises the queue metadata as big-endian numbers: the queue ID, the next sequence number to publish, the first
+    /// unacknowledged one, `delivery_mark` (messages below it may have been delivered before) and the unacknowledged count. The
+    /// start and end of each later range of acknowledged messages follow.
     pub(super) fn encode(&self) -> Vec<u8> {
         let head = [self.next, self.unacked.first().unwrap_or(self.next), self.delivery_mark, self.unacked.count()];
         let ranges = self.unacked.ranges();

@@ -29,7 +29,8 @@ pub(super) fn options(url: &str, dialect: Dialect) -> Option<MySqlConnectOptions
     Some(options)
 }
 
-/// Applies the session settings that the server's version supports to a new connection.
+/// Sets up a new MySQL connection: queries the server's version, then applies the query timeout and the session settings for
+/// that version. A rejected timeout setting is ignored, because old servers do not support it.
 pub(super) fn begin_session(connection: &mut MySqlConnection, dialect: Dialect) -> BoxFuture<'_, Result<(), sqlx::Error>> {
     Box::pin(async move {
         let row = sqlx::query::<MySql>(catalogue::VERSION).fetch_one(&mut *connection).await?;

@@ -145,9 +145,9 @@ fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Re
     slot.as_ref().ok_or_else(|| unreachable("no connection".to_owned()))
 }
 
-/// Returns whether the failure of a session setup statement can be ignored. That is so only if the server itself rejected
-/// `NLS_SORT`, and thus has no language-specific sort order. After a timeout or connection error it may still be Oracle and
-/// have one.
+/// Returns whether a failed session setup statement can be ignored. Only the `NLS_SORT` statement, which makes Oracle sort by
+/// bytes, may fail, and only if the server itself rejected it. Such a server has no language-specific sort order. After a
+/// timeout or connection error it may still be Oracle and have one.
 fn is_ignorable_failure(statement: &str, error: &odbc_api::Error) -> bool {
     let is_server_reply = |state: &str| !["08", "HYT", "HY008"].iter().any(|class| state.starts_with(class));
     statement == catalogue::SORT_BY_BYTES && state(error).is_some_and(|(state, _)| is_server_reply(&state))

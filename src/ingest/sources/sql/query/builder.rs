@@ -62,10 +62,11 @@ impl ConditionBuilder {
         format!("COALESCE({name} {op} (SELECT {name} {row}), {otherwise})")
     }
 
-    /// Builds `column >= value` in a form that can seek in the column's index.
+    /// Builds the SQL condition `column >= value` in a form that can use the column's index.
     ///
-    /// An untyped SQLite column needs a bound that is constant across rows. That bound is `value` as a number while numbers at
-    /// or above it remain, and otherwise `value` as a string, which sorts after all numbers.
+    /// An SQLite column without a type may mix numbers and strings, and its index needs one constant lower bound. That bound is
+    /// `value` as a number while the table has numbers at or above it. Otherwise it is `value` as a string, which sorts after
+    /// all numbers.
     pub(super) fn at_least(&mut self, table: &Table, column: &str, value: &str) -> String {
         let exact = self.compare(table, column, ">=", value);
         if !table.is_untyped(column) {

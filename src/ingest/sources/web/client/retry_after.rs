@@ -20,8 +20,8 @@ const MAX_BLOCK: Duration = Duration::from_secs(3600);
 /// reread attempt.
 static BLOCKED_PATHS: Mutex<BTreeMap<String, (Instant, Duration)>> = Mutex::new(BTreeMap::new());
 
-/// Returns how long to wait for the server's `Retry-After` of `requested`, and deducts that from the request's waiting
-/// `budget`. A pause beyond the budget is limited to one minute.
+/// Returns how long to wait after a `Retry-After` of `requested`, and deducts that from `budget`, the request's remaining
+/// waiting time. The full delay is granted if it fits the budget. Otherwise it is capped at one minute.
 pub fn take_pause(requested: Duration, budget: &mut Duration) -> Duration {
     let pause = if requested <= *budget { requested } else { requested.min(FALLBACK_PAUSE) };
     *budget = budget.saturating_sub(pause);

@@ -34,7 +34,8 @@ async fn read(pages: impl Fn(u64) -> Result<Page, Error> + Send + Sync) -> Batch
     Sweep::new(PagingPlan { page_size: 10, loads, ..plan() }, Numbered(pages)).read(&Position::default(), 1000).await.unwrap()
 }
 
-/// A server may hide one row of a page and fail on the next page. The remaining rows must not be deleted without a warning.
+/// Tests a server that hides one row of a page and fails on the next page. The rows that were never read must not be treated as
+/// deleted without a warning.
 #[tokio::test]
 async fn error_after_a_short_page_deletes_only_if_the_total_is_reached() {
     for (total, expected) in [(None, (true, false, true)), (Some(200), (true, true, false)), (Some(19), (false, false, true))] {

@@ -8,10 +8,11 @@ use errors::Fault;
 use formats::jsonfile;
 
 impl<P: PageFetcher> Sweep<P> {
-    /// Fetches the group of pages at `position` under the account's login backoff.
+    /// Fetches the group of pages at `position`. If the source has an account, a failed login counts towards that account's
+    /// login backoff.
     ///
-    /// After one successful page, a rejection counts as a login failure only if it says so, because it may mean "no more rows".
-    /// If the password changed just then, the next group fails at its first page.
+    /// Once a page has succeeded, only an explicit authentication error counts as a failed login, because other rejections may
+    /// mean "no more rows". If the password changed just then, the next group fails at its first page.
     pub(super) async fn log_in_and_fetch(&self, position: &SweepPosition) -> Result<PageRun, Error> {
         let fetching = Box::pin(self.fetch(position));
         let Some(account) = &self.account else { return fetching.await };
@@ -35,8 +36,9 @@ impl<P: PageFetcher> Sweep<P> {
         }
     }
 
-    /// Requests one page, and retries once if it is unreadable or if a page that just existed is reported as past the end. The
-    /// response may have been truncated or come from a gateway.
+    /// Requests one page. Retries once if the response is unreadable, or says "past the end" for a page that existed a moment
+    /// ago, because it may be truncated or come from a gateway. A cursor page with neither rows nor a next cursor may be
+    /// checked with further requests.
     pub(super) async fn page(&self, position: &SweepPosition, page_ref: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
         let since = position.since.as_deref().or(self.plan.start.as_deref());
         // A later run starts with a page that existed a moment ago.
@@ -56,8 +58,9 @@ impl<P: PageFetcher> Sweep<P> {
         Ok(page)
     }
 
-    /// Returns the numbers of the pages that never had a row list and cannot be the end, because a later page had a list or
-    /// earlier pages indicated more rows.
+    /// Returns the numbers of the pages that had no row list in any read although they cannot be the end: a later page had a
+    /// list, or earlier pages indicated more rows. Returns nothing if a page was unreadable, because all pages are then read
+    /// again anyway.
     pub(super) fn missing_pages(&self, position: &SweepPosition, pass: &PassResult) -> Vec<u64> {
         // After an unreadable page the sweep is repeated anyway.
         if pass.has_unreadable {
@@ -97,9 +100,11 @@ impl<P: PageFetcher> Sweep<P> {
         follows_a_sweep && (pass.pages == 0 || !moves)
     }
 
-    /// Checks a cursor page that had neither rows nor a next cursor, and returns the page to use instead. The blank response
-    /// counts as the end if it repeats after the first page has shown that the server is available. Cursor paging has no second
-    /// pass to confirm it.
+    /// Checks whether a blank cursor page (no rows, no next cursor) really is the end, and returns the page to use instead. It
+    /// requests the first page to see that the server works, then `page_ref` again. If the first page is blank or unreadable,
+    /// `pass` is marked as having an unreadable page.
+    ///
+    /// Cursor paging has no second pass that could confirm the end.
     async fn confirm_end(&self, since: Option<&str>, page_ref: &PageRef, pass: &mut PassResult) -> Result<Page, Error> {
         let is_unavailable = |page: &Page| is_blank(page) || matches!(page, Page::Unreadable(_));
         let mut first = self.pages.page(since, &PageRef::Cursor(None)).await?;

@@ -172,8 +172,9 @@ impl<P: PageFetcher> Sweep<P> {
         Self { plan, pages, account: None, is_logged_in, run: None, fingerprints: RowFingerprints::default(), has_warned }
     }
 
-    /// Applies the account's login backoff to each run (a group of pages fetched together). It does not apply to single pages,
-    /// because their rejection may mean the end of the pages and a backoff error would be mistaken for that.
+    /// Sets the account whose login backoff delays requests after a failed login. The backoff wraps each group of pages fetched
+    /// together, not single pages. A page's rejection may mean the end of the list, and a backoff error would be mistaken for
+    /// that.
     pub(crate) fn with_account(self, account: Option<Account>) -> Self {
         Self { account, ..self }
     }

@@ -40,8 +40,9 @@ impl FetchedRow {
         fingerprint(&self.key, &self.updated)
     }
 
-    /// Returns the row's sort key. Parsable times are compared as instants, because `Z` and `+08:00` can spell the same
-    /// moment.
+    /// Returns the row's sort key: parsed change time, sub-unit decimals, record key, time of fetching and fingerprint. An
+    /// unparsable change time is compared as text in the second position. Parsed times are compared as instants, because `Z`
+    /// and `+08:00` can spell the same moment.
     pub(super) fn order(&self) -> (Option<i64>, &str, &str, Instant, u64) {
         // The fraction may be finer than the watermark units.
         let decimals = self.updated.split_once('.').and_then(|(_, rest)| rest.split(|sign: char| !sign.is_ascii_digit()).next());
@@ -125,10 +126,10 @@ impl<P: PageFetcher> Sweep<P> {
         Ok(pass)
     }
 
-    /// Reports an unreadable page and chooses the next one.
+    /// Reports an unreadable page in `pass`, and sets `pass.next` to the following page number. Cursor paging stops instead.
     ///
-    /// `consecutive` is set if the previous page was unreadable too. The server is then considered broken and paging stops,
-    /// unless its total indicates more pages.
+    /// `consecutive` holds the page statistics if the previous page was unreadable too. The server is then considered broken
+    /// and paging stops, unless its reported total indicates more pages.
     fn skip_unreadable_page(
         &self,
         pass: &mut PassResult,
@@ -202,10 +203,10 @@ impl<P: PageFetcher> Sweep<P> {
         ))
     }
 
-    /// Logs a warning, once per source, that the pages had fewer rows than the server's reported total `missed`. Returns
-    /// whether `missed` is set.
+    /// Logs a warning, once per source, that the pages had fewer rows than the server's reported total. `missed` is that total,
+    /// or `None` if no rows are missing. Returns whether it is `Some`.
     ///
-    /// It is not a dead letter, because correct servers may count rows before `since` or things other than rows.
+    /// No dead letter is created, because correct servers may count rows before `since` or things other than rows.
     pub(super) fn warn_of_total(&self, missed: Option<u64>) -> bool {
         let Some(rows) = missed else { return false };
         if !self.has_warned.swap(true, Ordering::Relaxed) {
