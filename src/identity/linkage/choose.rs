@@ -98,8 +98,8 @@ impl Engine {
     }
 
     /// Returns whether two persons are certainly different. They are if a reviewer said so, or their names have conflicting
-    /// marks, as in 王丽(大) and 王丽(小). They also are if their ID numbers conflict, unless they share a home and all other
-    /// evidence points to one person.
+    /// marks, as in 王丽(大) and 王丽(小). They also are if their ID numbers conflict, unless they share a home or phone and all
+    /// other evidence points to one person.
     pub(super) fn are_distinct(&self, one: PersonNo, other: PersonNo) -> bool {
         let score = self.scorer.score(self.people.profile(one), self.people.profile(other), true);
         self.are_marked_different(one, other)

@@ -80,9 +80,9 @@ impl Engine {
         Some((class, (score.bits - score.by_field[name]).round()))
     }
 
-    /// Cheaply checks whether two persons compared in `score` may be a near match, one that falls just short of linking. With
-    /// clearly different names they need equal birth dates, which excludes most housemates. Otherwise they need similar birth
-    /// dates or a shared home or phone, which excludes most namesakes.
+    /// Cheaply checks whether two persons compared in `score` may be a near match, one that falls just short of linking. If a
+    /// field such as the name vetoes the match, they need equal birth dates, which excludes most housemates. Otherwise they
+    /// need similar birth dates or a shared home or phone, which excludes most namesakes.
     pub(super) fn may_be_near_match(&self, score: &Score) -> bool {
         let is_within = |worst: Level| self.scorer.is_within(score, Kind::Date, worst);
         if score.other_veto { is_within(0) } else { is_within(NEAR) || self.shares_home_or_phone(score) }
