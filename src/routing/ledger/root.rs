@@ -49,8 +49,9 @@ impl Root {
         Self { signature, key: hex::encode(key.verifying_key().as_bytes()), ..self }
     }
 
-    /// Returns whether this snapshot of the ledger's chain heads should be stored, given the `last` stored one: it has a new
-    /// chain, or it differs and was taken on another day.
+    /// Returns whether this snapshot of the ledger's chain heads should be stored. That is the case if it has a chain that
+    /// `last`, the last stored snapshot, lacks. It is also the case if the heads have changed and `last` was taken on another
+    /// day.
     fn is_due(&self, last: &Self) -> bool {
         let is_new = |head: &ChainHead| last.chains.iter().all(|previous| previous.chain != head.chain);
         self.chains.iter().any(is_new) || (self.chains != last.chains && self.at.get(..10) != last.at.get(..10))

@@ -20,8 +20,9 @@ pub async fn add(tx: &mut Tx, system: &str, day: &str, records: i64, rejected: i
     books::add_handed_over(tx, system, day, records, rejected).await
 }
 
-/// Adds events that the bus has confirmed, and that no source could send again, to their systems' reconciliation totals, and
-/// saves them encrypted in an outbox. The `router` role deletes them once they are routed, or republishes them.
+/// Adds published `events` to their source systems' reconciliation totals, and saves them encrypted in an outbox. Use it after
+/// the bus has confirmed events that their source could not send again. The `router` role deletes routed events from the outbox
+/// and republishes the others.
 ///
 /// # Errors
 /// The database failed.
@@ -55,8 +56,8 @@ pub async fn save_in_pages(store: &Store, keys: &Keys, events: &[Event], taken: 
     Ok(())
 }
 
-/// Splits `events` into pages of 512 outbox messages, encrypting each page only when it is requested. Their sort positions
-/// count up from a base derived from `at` (Unix milliseconds).
+/// Splits `events` into pages of up to 512 outbox messages, encrypting each page only when it is requested. The messages get
+/// consecutive sort keys, starting at `at` (Unix milliseconds) times 1,000,000, plus 1.
 fn pages(keys: &Keys, events: &[Event], at: i64) -> impl Iterator<Item = OutboxPage> {
     let mut ordinal = at.saturating_mul(1_000_000);
     events.chunks(PAGE).map(move |page| {

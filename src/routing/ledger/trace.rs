@@ -58,8 +58,8 @@ pub async fn steps(store: &Store, event: &str) -> Result<Vec<TraceStep>, Error> 
     Ok(in_order(steps))
 }
 
-/// Sorts the steps of a record's history by time, but puts `received` before all other steps with the same occurrence ID. A
-/// partner may get a record before the router has committed that entry.
+/// Sorts the steps of a record's history by time. Within one occurrence (one publication of the event), the `received` step
+/// always comes first, because a partner may get the record before the router has committed that step.
 fn in_order(mut steps: Vec<TraceStep>) -> Vec<TraceStep> {
     let occurrence = |step: &TraceStep| step.detail["occurrence"].as_str().unwrap_or_default().to_owned();
     let mut first: BTreeMap<String, i64> = BTreeMap::new();
@@ -119,8 +119,9 @@ async fn by_delivery(store: &Store, id: &str) -> Result<Option<String>, Error> {
     by_arrival(store, id, chains.iter().filter(|chain| chain.starts_with("router.")).collect()).await
 }
 
-/// Finds the event id for an occurrence `id` without a receipt (a duplicate, stale or in-flight record), by scanning the
-/// routers' ledger `chains` for about three days from its reconciliation day. Returns `None` if it is not found.
+/// Finds the event id for the occurrence `id` (one publication of an event) by scanning the routers' ledger `chains`, or
+/// returns `None`. The scan covers about three days from the occurrence's reconciliation day. Used for records without a
+/// delivery receipt: duplicate, stale or in-flight ones.
 async fn by_arrival(store: &Store, id: &str, chains: Vec<&String>) -> Result<Option<String>, Error> {
     let day = arrival::bookdate(store, id).await?;
     let Some(since) = day.and_then(|day| clock::beginning_of(&day)) else { return Ok(None) };

@@ -145,7 +145,8 @@ async fn check_part_metadata(store: &Store, part: &Part, lines: &[LedgerRow]) ->
     Ok(faults)
 }
 
-/// Builds the error for a row that is not part of its chain but that readers would show.
+/// Builds the error for the database row `seq`, which is not part of the ledger `chain` because it was inserted or modified.
+/// Ledger queries would still show that row.
 fn stray_row_error(chain: &str, seq: i64) -> Fault {
     Fault::new(BROKEN, format!("the database has a row {seq} that is not part of the chain"))
         .in_file(chain)

@@ -41,9 +41,9 @@ impl TrustAnchors {
 pub(super) struct SignedPositions(BTreeMap<i64, String>);
 
 impl SignedPositions {
-    /// Loads the signed row hashes of a ledger chain that cover the row numbers `(after, last]`, up to the first signed row at
-    /// or after `last`, because unsigned hashes can be forged. Returns `None` if there is no such row, or if a signature is
-    /// invalid.
+    /// Loads the signed hashes needed to verify the rows `(after, last]` of a ledger chain. Unsigned hashes can be forged, so
+    /// the range extends to the first signed row at or after `last`. Returns `None` if there is no such row, or if a signature
+    /// is invalid.
     pub async fn around(
         store: &Store,
         trusted: &TrustAnchors,
@@ -71,8 +71,9 @@ impl SignedPositions {
         self.0.last_key_value().map_or(0, |(end, _)| *end)
     }
 
-    /// Adds the signed `hash` of ledger row number `seq`. If a different hash was already added for that row, no hash matches
-    /// any more, so that a daily root cannot override a validly signed chain head.
+    /// Adds `hash` as the signed hash that ledger row `seq` must have. If a different hash was already added for that row, the
+    /// row always fails verification. This keeps a daily snapshot of the chain heads from overriding a validly signed chain
+    /// head.
     pub fn mark(&mut self, seq: i64, hash: String) {
         let agrees = self.0.get(&seq).is_none_or(|existing| *existing == hash);
         self.0.insert(seq, if agrees { hash } else { String::new() });

@@ -67,8 +67,9 @@ pub async fn write_off(
 pub struct LateArrivals(Vec<BalanceRow>);
 
 impl LateArrivals {
-    /// Reduces the written-off count of reconciliation rows whose lost records arrived after all, if the row is unchanged since
-    /// the previous call. Two samples are needed, because routers count a batch just before its source does.
+    /// Reduces the count of records written off as lost, for each reconciliation row in `lines` whose records arrived after
+    /// all. A row is updated only if the previous call saw the same figures, because routers count a batch just before its
+    /// source does.
     ///
     /// # Errors
     /// The database failed.

@@ -128,9 +128,10 @@ impl<'a> BatchTriage<'a> {
         Ok(())
     }
 
-    /// Splits a batch of `length` messages into index ranges that are handled and acknowledged in sequence. A range with
-    /// suspected poison messages may hold one message more than the number of suspects that succeeded before it. Each crash
-    /// thus halves the messages ahead of the poison message, until it is first and alone.
+    /// Splits a batch of `length` messages into index ranges that are handled and acknowledged in sequence. Ranges with
+    /// suspected poison messages start at the size that `max_part_size` allows, and may grow to one more than the number of
+    /// suspects in earlier ranges. Each crash thus halves the messages ahead of the poison message, until it is first and
+    /// alone.
     pub fn parts(&self, length: usize) -> Vec<Range<usize>> {
         let mut parts = Vec::new();
         let (mut start, mut succeeded) = (0, 0);
@@ -148,9 +149,9 @@ impl<'a> BatchTriage<'a> {
         parts
     }
 
-    /// Returns how many messages may be handled together with the message at this batch index, itself included, until a
-    /// suspected poison message has succeeded. The limit shrinks as its attempts grow, and is `usize::MAX` for a message with
-    /// few attempts.
+    /// Returns the maximum size of a sub-batch that contains the message at this batch index. The limit shrinks as the
+    /// message's attempts grow, and is `usize::MAX` if it has few. `parts` relaxes the limit as suspected poison messages
+    /// succeed.
     fn max_part_size(&self, index: usize) -> usize {
         let attempts = self.suspects.get(&index).copied().unwrap_or_default();
         SPLIT_THRESHOLDS.iter().rev().find(|(from, _)| attempts >= *from).map_or(usize::MAX, |(_, size)| *size)
@@ -227,7 +228,8 @@ impl<'a> BatchTriage<'a> {
     }
 }
 
-/// Returns the stage name under which attempts of isolated messages are counted.
+/// Returns `<stage>, alone`, the name under which attempts are counted for suspected poison messages that are handled one at a
+/// time.
 fn isolated_stage(stage: &str) -> String {
     format!("{stage}, alone")
 }

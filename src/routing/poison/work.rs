@@ -29,8 +29,9 @@ pub trait Handler: Send {
     fn repeats(&self, records: usize, error: &Error);
 }
 
-/// Handles and settles a batch, and returns whether the handler requeued a message. To preserve order, all later messages are
-/// then requeued too. The same happens to the remaining messages when the database fails.
+/// Passes a batch to `handler`, and acks or requeues each message. Returns `true` if the handler requeued a message. To
+/// preserve order, all later messages are then requeued too. If the database fails, pauses, requeues the remaining messages and
+/// returns `false`.
 pub async fn work(
     handler: &mut dyn Handler,
     tracker: &mut PoisonTracker,

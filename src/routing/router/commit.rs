@@ -99,8 +99,8 @@ async fn count_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> 
     Ok(())
 }
 
-/// Closes the dead letters that this batch replayed, which reconciliation now counts under the replay's occurrence id. Releases
-/// the dead letters waiting behind them with the same partition key, and returns the ledger entries to append.
+/// Closes the dead letters that this batch replayed, and releases the dead letters waiting behind them with the same partition
+/// key. Returns the ledger entries to append. Reconciliation then counts each replay instead of the original publication.
 async fn close_dead_letters(tx: &mut Tx, decided: &[&Item]) -> Result<Vec<Entry>, Error> {
     let replayed: Vec<_> = decided.iter().filter_map(|item| Some((item, item.dead_letter.as_ref()?))).collect();
     if replayed.is_empty() {
@@ -133,8 +133,8 @@ async fn link_events_to_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Er
     reassign::record_mentions(tx, named.collect()).await
 }
 
-/// Returns each person mentioned by a redelivered and dispatched record, because an earlier attempt may already have sent that
-/// record to partners.
+/// Returns each person mentioned by a record that the bus redelivered and that this batch sent to partners. An earlier attempt
+/// may already have sent that record to partners.
 fn redelivered_persons<'a>(decided: &[&'a Item]) -> Vec<late::RetriedMention<'a>> {
     let mut mentions = Vec::new();
     for item in decided.iter().filter(|item| item.redelivered && !item.copies().is_empty()) {

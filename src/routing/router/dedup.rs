@@ -139,8 +139,8 @@ pub(crate) fn blocked_outcome() -> RouteOutcome {
 }
 
 impl BatchState {
-    /// Returns whether this publication of the event (its `occurrence`) was dead-lettered and has since been replayed.
-    /// Reconciliation then counts it under the occurrence id of its replay instead.
+    /// Returns whether this publication of the event (identified by its `occurrence` id) was dead-lettered and has since been
+    /// replayed. Reconciliation then counts the replay instead of this publication.
     fn was_replayed(&self, event: &Event) -> bool {
         let dead_letters = self.dead_letters.of_event(event.partitionkey.as_str(), event.id.as_str());
         dead_letters
@@ -183,8 +183,9 @@ impl BatchState {
         })
     }
 
-    /// Compares a record with its latest version, and remembers it in the batch state if it is newer. Returns the outcome
-    /// (`Open` for a new version), and whether the record already had a version.
+    /// Compares a record with its latest known version, and remembers it in the batch state if it is newer. Returns the outcome
+    /// and whether any version was known before. The outcome is `Open` (still to be routed) for a new version, and otherwise
+    /// duplicate, stale or rejected.
     fn check_version(&mut self, Item { event, object, dead_letter, ordinal, .. }: &Item) -> (RouteOutcome, bool) {
         let incoming = LatestVersion {
             sequence: event.sequence,

@@ -96,8 +96,9 @@ pub(crate) async fn publish(
     }
 }
 
-/// Marks for dead-lettering the records with a message in `left` above `limit` bytes, and later records with the same partition
-/// key. Drops their withdrawals, and returns the messages that can still be published.
+/// Marks for dead-lettering each record that has a message above `limit` bytes among the unpublished messages `left`. Later
+/// records with the same partition key are marked too, unless either is part of a backfill. Drops the partner deletions
+/// (`withdrawals`) that these records caused, and returns the messages that can still be published.
 fn park_oversized(items: &mut [Item], withdrawals: &mut Vec<Item>, mut left: Vec<Ordered>, limit: usize) -> Vec<Ordered> {
     let large: FxHashMap<String, usize> =
         left.iter().filter(|one| !one.fits(limit)).map(|one| (one.message.id.clone(), one.message.body.len())).collect();

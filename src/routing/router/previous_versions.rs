@@ -12,9 +12,9 @@ use versions::latest;
 /// Maximum number of stored versions to parse at once. A parsed record takes several times its serialised size.
 pub(super) const STEP: usize = 256;
 
-/// Returns the batch index of each new or stale record that `is_wanted`, with the result of `summarise` for the version that
-/// was current when the record arrived: the stored version, or an earlier one in the batch. A record is omitted if it follows a
-/// deletion or its previous version was not stored.
+/// Returns a summary of the previous version of each new or stale record that `is_wanted` accepts, as `(batch index,
+/// summarise(previous))`. The previous version is the one that was current when the record arrived: the stored version, or an
+/// earlier one in the batch. A record is omitted if it follows a deletion or its previous version was not stored.
 pub(super) async fn versions<T: Clone>(
     router: &Router,
     items: &[Item],

@@ -49,9 +49,9 @@ struct EventIdentity {
     total: Value,
 }
 
-/// Flags the later-arriving of two records that share a source key but describe different real-world events, such as two
-/// marriages. The flag names the version that is no longer current. That is the flagged record itself if it is older, as when
-/// past years are loaded after the current one.
+/// Flags records that reuse a source key for a different real-world event, such as a second marriage. The flag goes on the
+/// record that arrived later, and names the version that is not current. That is the flagged record itself if it is the older
+/// one, as when past years are loaded after the current one.
 pub(super) async fn flag(router: &Router, items: &mut [Item]) -> Result<(), Error> {
     let identity = |event: &Event| EventIdentity::of(event, &router.registry);
     let (mut replaced, mut late) = (Vec::new(), Vec::new());
@@ -121,9 +121,9 @@ impl EventIdentity {
         !before.persons.is_empty() && !self.omits_applicant && self.persons.is_disjoint(&before.persons)
     }
 
-    /// Returns whether this is a later hospital visit than `before`. Many hospitals keep a patient's number for life. A stay
-    /// that begins on or after the earlier settlement must be a new one. Outpatient visits can only be distinguished by their
-    /// total.
+    /// Returns whether this is a new hospital visit after the settled visit `before`. Many hospitals keep a patient's number
+    /// for life. A stay is new if it has another admission date, on or after the earlier settlement. Outpatient visits have no
+    /// admission date, so they are new if the bill's total differs.
     fn is_later_visit_than(&self, before: &Self) -> bool {
         let is_later = match (&self.admitted, &before.admitted) {
             (None, None) => self.total != before.total,

@@ -28,9 +28,9 @@ pub(super) async fn store_findings(tx: &mut Tx, keys: &Keys, decided: &[&Item]) 
     alert::file(tx, &alerts).await
 }
 
-/// Returns the alert ids for illegal case state transitions that this version itself makes, so that closed alerts with these
-/// ids, which concerned an earlier transition, can be reopened. Transitions in the case history are excluded, because every
-/// later version repeats them.
+/// Returns the alert ids for the illegal case state transitions that this record version makes. The caller reopens closed
+/// alerts with these ids, because those concerned an earlier transition. Transitions listed in the case's history are excluded,
+/// because every later version repeats them.
 fn new_illegal_transitions(item: &Item) -> Vec<String> {
     let steps = item.flags.iter().filter(|flag| flag.code == cases::ILLEGAL_STEP && flag.field == "status");
     steps.map(|flag| id_of(flag, &item.object)).collect()

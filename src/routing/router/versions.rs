@@ -26,9 +26,9 @@ pub(super) async fn store_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, 
     objects::raise_sequences(tx, &duplicates).await
 }
 
-/// Returns `decided` without the records for which another partition has stored a newer version. Call it after [storing the
-/// versions](store_latest). If a record's partition key changed, its versions are in two partitions, and the other may have
-/// stored a newer one since the lookup.
+/// Removes from `decided` the records for which another partition has stored a newer version, and returns the rest. Call it
+/// after [storing the versions](store_latest). If a record's partition key changed, its versions are in two partitions, and the
+/// other may have stored a newer one since deduplication ran.
 pub(super) async fn retain_current<'a>(tx: &mut Tx, mut decided: Vec<&'a Item>) -> Result<Vec<&'a Item>, Error> {
     if !decided.iter().any(|item| item.is_update && matches!(item.outcome, RouteOutcome::Dispatched(_))) {
         return Ok(decided);
@@ -47,15 +47,16 @@ fn advances_version(item: &Item) -> bool {
     matches!(item.outcome, RouteOutcome::Dispatched(_) | RouteOutcome::Duplicate { later: true })
 }
 
-/// Returns whether the record must be written to a new pack (a compressed block of stored records): it was dispatched, or only
-/// its hash was stored. A duplicate stays in its old pack, because a new one would lie beyond the end of a running backfill.
+/// Returns whether the record must be written to a new pack (a compressed block of stored records). That is the case for a
+/// newly routed version, and if only its hash was stored so far. Other duplicates stay in their old pack, because a running
+/// backfill does not read new packs.
 fn needs_new_pack(item: &Item) -> bool {
     matches!(item.outcome, RouteOutcome::Dispatched(_)) || item.had_hash_only
 }
 
-/// Copies to the version history the event ids that the `raising` records are about to overwrite in the deduplication table
-/// `fence`. They are needed to find which partners received earlier versions. First versions, and thus initial loads, cost
-/// nothing here.
+/// Adds to the version history the records in `raising`, which are about to become the latest versions, and the versions that
+/// they replace. The history shows which partners received earlier versions. Also marks replaced versions for compaction. First
+/// versions are skipped, so initial loads cost nothing here.
 async fn save_version_history(tx: &mut Tx, raising: &[&Item]) -> Result<(), Error> {
     let objects: BTreeSet<&str> = raising.iter().filter(|item| item.is_update).map(|item| item.object.as_str()).collect();
     if objects.is_empty() {

@@ -46,9 +46,11 @@ pub(crate) struct Holdings {
     pub made: Vec<Item>,
 }
 
-/// Loads the previous version of each record that a partner may have to delete, and the partners that hold it. Queries the
-/// database only if an existing record no longer matches an agreement that requires such deletions, if its deletion matches a
-/// condition only through a null value, or while a partner moves to pseudonyms.
+/// Loads the previous version of each record that a partner may have to delete, and the partners that hold it.
+///
+/// Queries the database in only three cases. An existing record no longer matches an agreement that requires such deletions. Or
+/// its deletion matches an agreement's condition only because a field is null. Or a partner is switching from source keys to
+/// pseudonyms.
 pub(crate) async fn load_holdings(router: &Router, items: &[Item], today: Date) -> Result<Holdings, Error> {
     let (mut holdings, mut known) = (Holdings::default(), BTreeSet::new());
     for item in items {
@@ -171,8 +173,9 @@ impl Holdings {
         Ok(withdrawals)
     }
 
-    /// Returns a delete message for each partner that is moving to pseudonymous subjects and still holds the record under the
-    /// source system's key. Fails if the holding partners could not be loaded.
+    /// Returns messages that make partners delete their copy of this record stored under the source system's key. Only partners
+    /// that are switching to pseudonymous keys and still hold such a copy get one. Fails if the list of partners that hold the
+    /// record could not be loaded.
     fn delete_source_subjects(
         &mut self,
         item: &mut Item,
@@ -201,8 +204,8 @@ impl Holdings {
 }
 
 impl Holding {
-    /// Returns whether the partner `slug` may have to delete the record because of this version: it is a deletion, or the
-    /// previous version is damaged or may be covered by the partner's agreements.
+    /// Returns whether the partner `slug` may hold a copy that `item` requires it to delete. That is the case if `item` is a
+    /// deletion, if the previous version cannot be decrypted, or if the partner's agreements may cover the previous version.
     fn may_leave(&self, item: &Item, slug: &str, agreements: &Agreements, today: Date) -> bool {
         item.event.is_deletion()
             || self.is_damaged
@@ -241,8 +244,9 @@ fn is_live_version(item: &Item) -> bool {
     matches!(item.outcome, RouteOutcome::Open) && item.event.backfill.is_none()
 }
 
-/// Builds the event that tells the partner `slug` to delete the version of a record that it holds. The hub stores only the
-/// latest version (`last`), so for an older one the event's record is empty and only the subject identifies it.
+/// Builds the event that tells the partner `slug` to delete its copy of a record. If the partner holds `last`, the latest
+/// stored version, the event carries that version's data. Older versions are not stored, so otherwise the data is empty and
+/// only the subject identifies the record.
 fn deletion(Item { event: cause, object, .. }: &Item, slug: &str, holder: &Holder, last: Option<&Event>) -> Event {
     let id = cause.id.withdrawal(cause.occurrence.as_str(), slug);
     let held_version = last.filter(|last| last.id.as_str() == holder.event);

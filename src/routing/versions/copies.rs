@@ -25,8 +25,8 @@ const PACKS_PER_QUERY: usize = 32;
 /// The prefix of a reference to the row that holds the pack. Neither base64 nor JSON starts with it.
 const PACK_REFERENCE_PREFIX: char = '@';
 
-/// Encrypts `(id, body)` deliveries and returns the `body` column value for each, in order. In a large batch, deliveries are
-/// compressed together into the last row of a group, and the other rows refer to that row.
+/// Encrypts `(id, body)` deliveries and returns the `body` column value for each, in order. A large batch is compressed in
+/// groups. The last row of a group then holds all its bodies, and the other rows hold a reference to that row's id.
 ///
 /// # Errors
 /// Compression ran out of memory.

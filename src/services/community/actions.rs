@@ -147,8 +147,9 @@ pub(super) fn apply(keys: &Keys, matter: &mut Matter, actor: &MatterActor, input
     }
 }
 
-/// Validates a workflow step whose timestamp did not reveal it as a duplicate, and applies it to the service request. Returns
-/// `false` if it repeats the actor's last step after all. On error, the service request is unchanged.
+/// Validates a workflow step and applies it to the service request. The caller has already checked for a duplicate with the
+/// same timestamp. Returns `false`, without a change, if the step repeats the actor's last step. On error, the service request
+/// is unchanged.
 fn advance(keys: &Keys, matter: &mut Matter, actor: &MatterActor, input: &StepInput) -> Result<bool, Fault> {
     let by = actor.name();
     let last = matter.course.iter().rev().find(|step| step.by == by && step.act != "link").cloned();

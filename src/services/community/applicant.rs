@@ -39,9 +39,9 @@ impl Applicants {
     }
 }
 
-/// Returns the `current` version of a platform request, with missing applicant and form fields filled from `previous`, unless
-/// they are about different citizens. If only `previous` has the applicant's name, returns it instead, with those fields
-/// updated from `current`.
+/// Merges two versions of a platform request so that applicant and form fields are not lost. Normally returns `current`, with
+/// missing fields filled from `previous`. If only `previous` has the applicant's name, returns `previous`, updated with those
+/// fields from `current`. No fields are copied if the versions are about different citizens.
 fn merge_applicant_fields(mut previous: Map<String, Value>, mut current: Map<String, Value>) -> Map<String, Value> {
     let agrees = |field: &str| previous.get(field).zip(current.get(field)).map(|(one, other)| one == other);
     let [key, number, name] = ["applicant_key", "applicant_id_number", "applicant_name"].map(agrees);

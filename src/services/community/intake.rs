@@ -6,7 +6,7 @@ use ledger::{arrival, source_counts};
 use model::event::Event;
 use settings::keys::Keys;
 
-/// Publishes a service request that a citizen-facing platform submitted directly to the bus. Then counts it for reconciliation
+/// Publishes to the bus a service request that a citizen-facing platform submitted directly. Then counts it for reconciliation
 /// and keeps it in an outbox until it is routed. Submitting the same event again is idempotent.
 ///
 /// # Errors

@@ -90,8 +90,8 @@ pub(super) fn sync_from_request(work: &mut UnitOfWork<'_>, request: &PlatformReq
     }
 }
 
-/// Applies previously ignored withdrawals to the service request with the id `matter`, once all platform requests linked to it
-/// are withdrawn or declined.
+/// Ends the service request with the id `matter` if all its platform requests are withdrawn or declined, by applying their
+/// statuses again. Those statuses were ignored while another of its platform requests was still active.
 pub(super) fn sync_withdrawals(work: &mut UnitOfWork<'_>, matter: &str) {
     let requests: Vec<PlatformRequest> = work.requests_of(matter).into_iter().cloned().collect();
     if requests.iter().all(|one| state_sync::is_given_up(&one.status)) {
@@ -121,9 +121,9 @@ fn relocate(work: &mut UnitOfWork<'_>, request: &PlatformRequest) {
     matter.partner.clear();
 }
 
-/// Returns the id of another service request that `request` belongs to because of a stated origin: it contains a platform
-/// request that `request` names as its origin, or that names `request`. Returns `None` if there is none, or if either was
-/// linked manually.
+/// Returns the id of another service request that `request` should join because one platform forwarded it to another. That
+/// service request has a platform request whose number is `request`'s origin number, or the reverse. Returns `None` if there is
+/// none, or if either platform request was linked manually.
 fn find_stated_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Option<String> {
     // A platform may withdraw its own request after forwarding it. The forwarded request must not end with it.
     let is_over = |one: &PlatformRequest| work.matters.get(&one.matter).is_some_and(state_sync::was_given_up);
@@ -144,9 +144,9 @@ fn find_stated_matter(work: &UnitOfWork<'_>, request: &PlatformRequest) -> Optio
     (!decided).then(|| other.matter.clone())
 }
 
-/// Returns whether a service request already has too many platform requests with the same platform and origin number as
-/// `naming`. The number is then a placeholder that would join unrelated citizens. `matter` holds that service request's
-/// platform requests.
+/// Returns whether adding the platform request `naming` to a service request would exceed `MAX_HAND_OVERS` requests with the
+/// same platform and origin number. The number is then a placeholder that would join unrelated citizens. `matter` holds the
+/// service request's current platform requests. Returns `false` if `naming` is among them.
 fn exceeds_hand_overs(work: &UnitOfWork<'_>, naming: &PlatformRequest, matter: &[&PlatformRequest]) -> bool {
     let has_same_origin =
         |one: &PlatformRequest| one.origin_no == naming.origin_no && work.platform(one) == work.platform(naming);
@@ -154,8 +154,9 @@ fn exceeds_hand_overs(work: &UnitOfWork<'_>, naming: &PlatformRequest, matter: &
         && matter.iter().filter(|one| has_same_origin(one)).count() >= MAX_HAND_OVERS
 }
 
-/// Returns whether one of two platform requests gives the other's number as its origin. A match to another citizen with a
-/// different service item or county is ignored, because the number is mistyped or used by two platforms.
+/// Returns whether one platform request was forwarded from the other, that is, gives the other's number as its origin. Returns
+/// `false` if they are from different citizens and also differ in service item or county. The number is then mistyped or used
+/// by two platforms.
 pub(super) fn are_stated(one: &PlatformRequest, other: &PlatformRequest) -> bool {
     let are_different_persons = !one.person.is_empty() && !other.person.is_empty() && one.person != other.person;
     let is_mistaken = || are_different_persons && (one.item != other.item || one.division.get(..6) != other.division.get(..6));
@@ -209,9 +210,9 @@ fn is_near(matter: &Matter, request: &PlatformRequest) -> bool {
     promised && request.first_at >= matter.opened_at || (request.first_at - matter.opened_at).abs() <= LINK_WINDOW_MS
 }
 
-/// Merges the service requests `own` and `other`. If one is begun or ended, it survives. Otherwise the older survives, unless
-/// it [`gives_way`]. If both are begun or ended, nothing changes and an officer must decide. `link` and `by` are the link kind
-/// and actor to record.
+/// Merges the service requests `own` and `other`. If one has ended or work on it has begun, it survives. If that is true of
+/// both, nothing changes and an officer must decide. Otherwise the older survives, unless [`gives_way`] prefers the younger.
+/// `link` and `by` are the link kind and actor to record.
 fn merge_matters(work: &mut UnitOfWork<'_>, own: &str, other: &str, link: &str, by: &str) {
     let (Some(a), Some(b)) = (work.matters.get(own), work.matters.get(other)) else { return };
     let (older, younger) = if (a.opened_at, &a.id) < (b.opened_at, &b.id) { (a, b) } else { (b, a) };
@@ -232,8 +233,9 @@ fn merge_matters(work: &mut UnitOfWork<'_>, own: &str, other: &str, link: &str, 
     }
 }
 
-/// Returns whether the younger, accepted service request should survive a merge, because the older is not accepted or was
-/// resubmitted since. The two must have the same citizen and service item, by which source system cases are matched to them.
+/// Returns whether `younger` should survive a merge of two service requests instead of `older`. It does if it is accepted, and
+/// `older` is either not accepted or was resubmitted after it. Both must have the same service item and citizen (unless `older`
+/// has none), because source system cases are matched by those.
 fn gives_way(work: &UnitOfWork<'_>, older: &Matter, younger: &Matter) -> bool {
     // The matter may not have its corrected citizen yet, so use its first request.
     let citizen = |matter: &Matter| {

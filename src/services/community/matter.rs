@@ -220,8 +220,8 @@ impl Matter {
         (self.yellow_on, self.due_on) = (clock::iso_date(yellow), clock::iso_date(due));
     }
 
-    /// Appends the step `act` by the actor `by` to the service request's history, without changing the state. A full history
-    /// loses a step from its middle.
+    /// Appends the step `act` by the actor `by` to the service request's history, without changing the state. If the history
+    /// already has `MAX_HISTORY_STEPS` steps, the middle one is dropped.
     pub fn record_step(&mut self, act: &str, by: &str, at: i64, note: String) {
         // Drop from the middle, because the first and last steps matter most.
         if self.course.len() >= MAX_HISTORY_STEPS {

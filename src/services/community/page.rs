@@ -22,8 +22,8 @@ where
     if done == 0 { Err(error) } else { Ok(done) }
 }
 
-/// Adds up the row counts of three background steps. An error makes the caller pause, so an error caused by a row is returned
-/// only if no other work was done. Unavailability and lack of space are always returned.
+/// Adds up the rows processed by three background steps. Always returns an error that says a service is unavailable or out of
+/// space. Any other error is returned only if no rows were processed, because an error makes the caller pause.
 pub(super) fn combine_results(parts: [Result<usize, Error>; 3]) -> Result<usize, Error> {
     let done = parts.iter().flatten().sum();
     let is_reportable = |error: &Error| done == 0 || matches!(error, Error::Unreachable(_) | Error::NoRoom(_));

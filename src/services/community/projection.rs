@@ -69,9 +69,9 @@ async fn store_requests(tx: &mut Tx, keys: &Keys, requests: &BTreeMap<String, Ve
     Ok(())
 }
 
-/// Links assistance cases and entitlements to the service requests that they answer, and detaches those that no longer do.
-/// Consecutive versions of a case for the same citizen collapse into one row. Versions for a different citizen are written by a
-/// later statement.
+/// Links assistance cases and entitlements to the service requests that they resulted from, and detaches those that no longer
+/// match. Consecutive versions of a case are written as one row while they name the same citizen. A version that names another
+/// citizen is written after them, by a separate statement.
 async fn store_cases(tx: &mut Tx, events: &[&Event]) -> Result<(), Error> {
     let (mut rows, mut versions) = (BTreeMap::<String, Vec<CaseVersion>>::new(), BTreeMap::<String, LatestCase>::new());
     for event in events {
@@ -126,8 +126,8 @@ fn row<'a>(keys: &Keys, object_id: &'a str, event: &'a Event, accumulated: &Valu
     }
 }
 
-/// Returns the space-separated codes of the service items for which this kind of assistance case or entitlement is the outcome.
-/// Empty means every item of its source system.
+/// Returns the space-separated codes of the service items that a citizen applies for to get this kind of assistance case or
+/// entitlement, such as `01008 01009` for the category `TA`. An empty string means every item of its source system.
 fn answered_by(record: &Value) -> &'static str {
     match record["category"].as_str().or_else(|| record["kind"].as_str()).unwrap_or_default() {
         "UD" => "01001",
@@ -153,8 +153,8 @@ fn answered_by(record: &Value) -> &'static str {
     }
 }
 
-/// Returns whether a case has ended or is suspended and its start date is only a substitute, such as its last change or a
-/// birthday month. It may be years old, so it must not match a new application.
+/// Returns whether a case is ended or suspended and has no real start date. Its start date was then derived from, say, its last
+/// change or a birthday month. Such a case may be years old, so it must not match a new application.
 fn is_undated_and_over(event: &Event) -> bool {
     matches!(event.data.record["status"].as_str(), Some("SUSPENDED" | "TERMINATED" | "suspended" | "ended"))
         && event.data.quality.iter().any(|one| matches!(one.rule.as_str(), "apply-date-not-recorded" | "from-month-derived"))

@@ -44,8 +44,8 @@ struct PendingNotification {
     is_held: bool,
 }
 
-/// Publishes the oldest unsent outbox notifications to departments and citizen-facing platforms, and stores whether each was
-/// sent, held or voided. Returns how many were handled.
+/// Publishes the oldest unsent outbox notifications to departments and citizen-facing platforms, and returns how many were
+/// handled. Each is marked as sent, as held (until its partner has an active agreement again), or as void (never to be sent).
 pub(super) async fn publish_due(bus: &dyn Bus, services: &CommunityServices) -> Result<usize, Error> {
     let pages = matters::due_notifications(&services.store).await?;
     if pages.is_empty() {
@@ -131,8 +131,9 @@ pub(super) async fn release_held(services: &CommunityServices) -> Result<(), Err
     Ok(())
 }
 
-/// Marks outbox notifications as sent, held or void, and adds the sent ones to the reconciliation counts and the ledger, in one
-/// transaction. Fails with a conflict if another process has already published any of them.
+/// Marks outbox notifications as sent, held (until the partner has an active agreement) or void (never to be sent). In the same
+/// transaction, adds the sent ones to the reconciliation counts and the ledger. Fails with a conflict if another process has
+/// already published any of them.
 async fn record_results(services: &CommunityServices, due: &[PendingNotification]) -> Result<(), Error> {
     let mut chain = Chain::open(&services.store, SYSTEM, Arc::clone(&services.keys.ledger)).await?;
     let mut tx = services.store.begin().await?;

@@ -41,8 +41,9 @@ pub(super) struct PlatformRequest {
 }
 
 impl PlatformRequest {
-    /// Returns this platform request with [`Self::decided_at`] set to the earliest decision time in its latest unbroken series
-    /// of decided versions, or to 0 if it is undecided.
+    /// Returns this platform request with [`Self::decided_at`] set to when it was completed or rejected, or to 0 if it is
+    /// undecided. If several versions in a row report a decision, the earliest time counts. Decisions before the last undecided
+    /// version are ignored.
     pub fn with_decision_time(self) -> Self {
         let earlier = self.earlier();
         let decided_at = earlier.iter().chain([&self]).rev().map_while(Self::answer).min().unwrap_or(0);
@@ -60,20 +61,22 @@ impl PlatformRequest {
 
     /// Returns whether this platform request was decided before `other` was made, which means that the citizen applied again.
     ///
-    /// A request known only by its ending may have been made at any time, and two platforms may close one service request on
-    /// different days.
+    /// If `other` is decided too, it must also have been accepted after this decision. A request known only by its ending may
+    /// have been made at any time, and two platforms may close one service request on different days.
     pub fn is_answered_before(&self, other: &Self) -> bool {
         let requested_at = if other.decided_at > 0 { other.accepted_at.min(other.first_at) } else { other.first_at };
         self.decided_at > 0 && self.decided_at < requested_at
     }
 
-    /// Returns the part of the status log that describes earlier versions.
+    /// Returns the request's status log without its last entry, which describes the current version. Empty if there are no
+    /// earlier entries.
     pub fn earlier_status_log(&self) -> &str {
         self.status_log.rfind(", ").map_or("", |end| &self.status_log[..end + 2])
     }
 
-    /// Reconstructs the versions that this version replaced, starting with the last processed version. The log has their
-    /// status, times and score. Citizen, item and division are the current values.
+    /// Reconstructs this platform request's earlier versions from its status log, oldest first, starting with the last
+    /// processed version. Status, times and score come from the log. All other fields, such as citizen, item and division, have
+    /// their current values.
     pub fn earlier(&self) -> Vec<Self> {
         let version = |entry: &str| {
             let mut parts = entry.rsplit(' ');

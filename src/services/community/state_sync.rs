@@ -62,11 +62,12 @@ pub(super) fn apply_request_version(matter: &mut Matter, request: &PlatformReque
     apply_platform_status(matter, request, others, by);
 }
 
-/// Returns whether the platform `by`, the only one that reported a service request as completed, now reports it as pending.
-/// Ignoring that would leave the work to no department.
+/// Returns whether the platform `by` retracts its completion of a service request by now reporting it as accepted, processing
+/// or suspended. It must be the only party that reported completion. Ignoring the retraction would leave the work to no
+/// department.
 ///
-/// After a score or the deadline it may be rework, which must not erase the score or make timely work late. `DISPATCHED` does
-/// not count, because it may be an echo of the hub's own status.
+/// Returns `false` after a citizen's score or the deadline, because the report may be rework, which must not erase the score or
+/// make timely work late. `DISPATCHED` does not count, because it may be an echo of the hub's own status.
 fn takes_back_completion(matter: &Matter, request: &PlatformRequest, others: &[&PlatformRequest], by: &str) -> bool {
     let is_pending = is_work(&request.status) || request.status == "ACCEPTED";
     let is_unscored = matter.state == "COMPLETED" && matter.score == 0;
@@ -78,8 +79,9 @@ fn takes_back_completion(matter: &Matter, request: &PlatformRequest, others: &[&
     in_time && !others.iter().any(|one| matches!(one.status.as_str(), "COMPLETED" | "EVALUATED"))
 }
 
-/// Returns whether the platform or system `by`, which rejected the service request, later reports the state `to` as
-/// `COMPLETED`, for example after an objection. If so, also clears the end time and any default score.
+/// Prepares a rejected service request to be completed after all, for example after an objection, by clearing its end time and
+/// any default score. Does so, and returns `true`, only if `to` is `COMPLETED`, `at` is after the rejection, and `by` is the
+/// platform or system that rejected it.
 ///
 /// Another platform's `COMPLETED` only closes its own request, because some platforms use one status for both outcomes.
 fn overturn(matter: &mut Matter, by: &str, to: &str, at: i64) -> bool {
@@ -123,8 +125,8 @@ fn apply_irregular_status(matter: &mut Matter, request: &PlatformRequest, others
 }
 
 /// Updates a service request's state and score from the status that the platform `by` reports in `request`. `others` are all
-/// its platform requests. Reports on the work itself are trusted only until the department or a source system case reports
-/// progress.
+/// its platform requests. `PROCESSING`, `SUSPENDED`, `COMPLETED` and `REJECTED` are ignored once the department or a source
+/// system case has reported progress.
 fn apply_platform_status(matter: &mut Matter, request: &PlatformRequest, others: &[&PlatformRequest], by: &str) {
     let to = request.status.as_str();
     let work = matches!(to, "PROCESSING" | "SUSPENDED" | "COMPLETED" | "REJECTED");

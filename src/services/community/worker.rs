@@ -201,8 +201,8 @@ async fn change_all(services: &CommunityServices, page: &[Option<Matter>], chang
 
 /// Dispatches in-progress service requests whose department now has a partner, and returns their number.
 ///
-/// This scans all in-progress requests, so it stops for the day once none is left, and stores that day in `dispatched_on`.
-/// Partner coverage only changes with the date or with the partner files, which restart the task.
+/// This scans all in-progress requests. Once it finds nothing, it stores today in `dispatched_on` and is skipped for the rest
+/// of the day. Partner coverage only changes with the date or with the partner files, which restart the task.
 pub(super) async fn dispatch_in_progress(services: &CommunityServices, dispatched_on: &mut Option<Date>) -> Result<usize, Error> {
     let today = Some(clock::today());
     if *dispatched_on == today {

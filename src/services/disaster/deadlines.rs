@@ -20,7 +20,8 @@ pub enum Level {
 }
 
 impl Level {
-    /// Returns the time of day by which this level must forward a daily report.
+    /// Returns the time of day by which this administrative level must forward a daily disaster report, such as 09:00 for a
+    /// county.
     fn daily(self) -> Time {
         match self {
             Self::County => time!(9:00),
@@ -29,7 +30,8 @@ impl Level {
         }
     }
 
-    /// Returns the number of days that this level has to forward verified figures.
+    /// Returns the number of days within which this administrative level must forward a disaster's verified figures, such as 5
+    /// for a county.
     fn verified(self) -> i64 {
         match self {
             Self::County => 5,

@@ -66,8 +66,8 @@ pub fn ministry_overview<'a>(event_no: &str, reports: &'a [Report], office: &str
     }
 }
 
-/// Returns a copy of the disaster reports in which those that fail `counts` are marked as returned, so that they leave no gap
-/// in their division's report numbering but add no figures.
+/// Returns a copy of the disaster reports in which each report that the predicate `counts` rejects has the status `RETURNED`.
+/// Such a report adds no figures to the totals, but leaves no gap in its division's report numbering.
 fn exclude_others(reports: &[Report], counts: impl Fn(&Report) -> bool) -> Vec<Report> {
     let one = |report: &Report| {
         let status = if counts(report) { report.status.as_str() } else { "RETURNED" };
@@ -76,7 +76,8 @@ fn exclude_others(reports: &[Report], counts: impl Fn(&Report) -> bool) -> Vec<R
     reports.iter().map(one).collect()
 }
 
-/// Returns the reports as the ministry has them: only submitted reports count, with their figures at submission.
+/// Returns a copy of the disaster reports as the ministry knows them. Submitted reports have the figures that they had at
+/// submission. All others get the status `RETURNED`, so that they add nothing to the totals.
 fn as_sent(reports: &[Report]) -> Vec<Report> {
     let mut all = exclude_others(reports, |report| report.status == "REPORTED");
     for report in all.iter_mut().filter(|report| report.status != "REPORTED") {
@@ -87,8 +88,8 @@ fn as_sent(reports: &[Report]) -> Vec<Report> {
     all
 }
 
-/// Returns the last disaster report of each division, from reports sorted by division and report number. A "no change" report
-/// does not hide an earlier report with unverified figures.
+/// Returns the last disaster report of each division, from reports sorted by division and report number. If a "no change"
+/// (`ZERO`) report follows a report with figures that fails `is_verified`, that earlier report is returned instead.
 fn newest(reports: &[Report], is_verified: impl Fn(&Report) -> bool) -> Vec<&Report> {
     let mut last: Vec<&Report> = Vec::new();
     for report in reports {

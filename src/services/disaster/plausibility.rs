@@ -181,8 +181,9 @@ fn population(report: &Report) -> Option<Fault> {
         .then(|| fault().expected("at most 1.2 times the population"))
 }
 
-/// Returns a plausibility finding if the disaster indicator `code` changed between two reports by roughly a unit conversion
-/// factor, with some tolerance for real growth.
+/// Returns a warning if the disaster indicator `code` rose or fell by about 10, 15, 1,000 or 10,000 times between two reports,
+/// which suggests a wrong unit or a typo. A ratio of 0.9 to 1.3 times such a factor matches, to allow for real growth.
+/// Otherwise returns `None`.
 fn unit_error(code: &str, previous: Decimal, current: Decimal) -> Option<Fault> {
     if previous <= Decimal::ZERO || current <= Decimal::ZERO {
         return None;

@@ -61,8 +61,9 @@ impl Report {
         deadlines::seconds_late(due, self.submitted_at)
     }
 
-    /// Returns whether no higher office has approved the report yet, so that its plausibility findings are still open. A report
-    /// that a county or prefecture enters itself arrives as checked by that office.
+    /// Returns whether no office above the reporting division has approved this disaster report yet, so that its plausibility
+    /// warnings are still open. A county's own report starts as `COUNTY_CHECKED` and a prefecture's as `PREF_CHECKED`, and
+    /// neither counts as an approval.
     pub fn is_unchecked(&self) -> bool {
         matches!((self.status.as_str(), level(&self.division)), ("ENTERED", _) | ("COUNTY_CHECKED", 3) | ("PREF_CHECKED", 2))
     }

@@ -276,8 +276,8 @@ pub(super) struct MergeCounts {
     pub target_reports: i64,
 }
 
-/// Counts the reports of the disasters `from` and `into`, and the existing merges that would form a chain if `from` were merged
-/// into `into`.
+/// Counts the reports of the disasters `from` and `into`. Also counts the existing merges that merging `from` into `into` would
+/// turn into a chain: those of other disasters into `from`, and of `into` into another disaster.
 pub(super) async fn merge_counts(tx: &mut Tx, from: &str, into: &str) -> Result<MergeCounts, Error> {
     let sql = "SELECT (SELECT COUNT(*) FROM disaster_report WHERE event_no = $1), \
                (SELECT COUNT(*) FROM disaster_merge WHERE event_no = $2 OR into_event = $1), \

@@ -33,8 +33,9 @@ impl EffectiveFigures<'_> {
         ["A03", "A04"].iter().filter_map(|code| self.figures.get(*code)).sum()
     }
 
-    /// Combines one area's figures from two merged disasters or two division codes, taking the newer report and the newer
-    /// figures. A "no change" report in one does not discard the figures of the other.
+    /// Combines two sets of figures for one area, which reported under two merged disasters or two division codes. The result
+    /// has the newer report, and the figures that were stated most recently. A newer "no change" report in one set therefore
+    /// does not discard the figures of the other.
     fn or_newer(self, other: Self) -> Self {
         let time = |report: &Report| (report.as_of, report.submitted_at);
         let stated = |one: &Self| (one.stated.has_new_figures(&BTreeMap::new()), time(one.stated));
@@ -45,8 +46,9 @@ impl EffectiveFigures<'_> {
     }
 }
 
-/// Returns, by division code, the newest disaster figures that count as of `at` (Unix milliseconds), and adds returned and
-/// excluded reports to `places`.
+/// Returns each division's effective disaster figures as of `at` (Unix milliseconds), keyed by division code. Reports that were
+/// returned for correction, follow a gap in the numbering or are out of order are ignored and listed in `places`. An area that
+/// reported under two codes or merged disasters appears once.
 pub(super) fn newest<'a>(
     reports: &[&'a Report],
     at: i64,
@@ -70,8 +72,9 @@ pub(super) fn newest<'a>(
     newest.into_values().map(|counted| (counted.report.division.clone(), counted)).collect()
 }
 
-/// Returns the figures that count as of `at` from one division's reports on one disaster, given in order of their serial
-/// number, or `None` if no report counts. Adds returned and excluded reports to `places`.
+/// Applies one division's reports on one disaster in order, and returns the resulting figures as of `at`, or `None` if no
+/// report applies. `chain` must be sorted by serial number. Reports that were returned for correction, follow a gap in the
+/// numbering or are out of order are skipped and listed in `places`.
 fn last_of<'a>(chain: &[&'a Report], at: i64, places: &mut ReportingStatus) -> Option<EffectiveFigures<'a>> {
     let (mut expected, mut newest_as_of, mut counted) = (1, i64::MIN, None::<EffectiveFigures<'a>>);
     // The earliest `as_of` seen so far that is later than `at`.

@@ -109,8 +109,9 @@ pub(super) fn sums_at(reports: &[Report], of: &str, at: i64) -> BTreeMap<String,
     sum(&without_proxies(newest(&below, at, &mut ReportingStatus::default()))).0
 }
 
-/// Returns both totals if the areas below a division report fewer dead and missing than the division itself entered (`typed`),
-/// otherwise `None`. The first township report supersedes the whole county's figures, and that drop must be visible.
+/// Compares `typed`, the dead and missing that a division entered for itself, with the sum reported by the areas below it.
+/// Returns both numbers if the sum is lower, and otherwise `None`. The first township report supersedes the whole county's
+/// figures, and that drop must be visible.
 fn casualty_shortfall(
     division: String,
     typed: Decimal,
@@ -134,8 +135,9 @@ fn possible_duplicates(counted: &BTreeMap<String, EffectiveFigures<'_>>) -> Vec<
     pairs
 }
 
-/// Adds to `places` the townships in affected counties that have no report that counts, with their deadlines, and sets its area
-/// counts. A county is affected once any of its townships has reported, even if that report was returned or excluded.
+/// Adds to `places` the townships of affected counties that have no figures in `counted`, each with the deadline for its
+/// initial report. Also sets the numbers of townships and of counted areas. A county is affected once any of its townships has
+/// reported, even if that report was returned or excluded.
 fn note_silent(
     reports: &[&Report],
     counted: &BTreeMap<String, EffectiveFigures<'_>>,
@@ -163,7 +165,8 @@ fn note_silent(
     }
 }
 
-/// Deduplicates division codes by area, preferring the newest code.
+/// Returns one division code for each area. If `codes` has both the old and the new code of a renumbered area, the new one is
+/// kept.
 fn dedup_divisions<'a>(codes: impl Iterator<Item = &'a String>) -> Vec<&'a String> {
     let mut places: BTreeMap<&str, &String> = BTreeMap::new();
     for code in codes {

@@ -49,8 +49,9 @@ impl NoticeItem {
         })
     }
 
-    /// Revalidates a stored line under the current rules for this kind of public notice, and returns `None` if its monthly
-    /// amount is implausibly long. Lists stay up for years, and earlier releases were less strict.
+    /// Applies the current publication rules to a stored line of a public notice, because lists stay up for years and earlier
+    /// releases were less strict. Hides an unpublishable name. Except for donations and purchases, drops an income of a million
+    /// yuan or more, and returns `None` for such a monthly amount.
     pub(super) fn revalidate(self, kind: &str) -> Option<Self> {
         // No household gets a million yuan a month. Seven or more digits are a phone number in the wrong column.
         let fits = |amount: &String| matches!(kind, "DONATION" | "PURCHASE") || unpadded(amount).len() <= "999999.99".len();

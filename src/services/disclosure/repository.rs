@@ -114,7 +114,8 @@ impl NoticeQuery {
 pub(super) struct NoticePages<'a>(Pages<'a>);
 
 impl NoticePages<'_> {
-    /// Returns the next page, or `None` when enough notices are shown or none remain.
+    /// Returns the next page of public notices. Returns `None` if none remain, or once the counts passed to `record_shown`
+    /// reach the pager's limit.
     pub async fn read(&mut self) -> Result<Option<Vec<StoredNotice>>, Error> {
         let notice = |row: &Row| StoredNotice {
             object_id: row.text(0),

@@ -97,16 +97,17 @@ impl Field<'_> {
         values.into_iter().filter(|value| disputes.hash(self.dispute, value) == hash).count()
     }
 
-    /// Returns whether a copy that was sent to a partner can be compared in the disputed field, which the agreement now
-    /// discloses as `form`. Since the copy was made, the agreement may have changed that form, or gained a field that this copy
-    /// lacks and other `copies` have.
+    /// Returns whether the disputed field in `copy`, a record as sent to a partner, is usable for comparison although the
+    /// agreement may have changed since. It is not if the value cannot be in the agreement's current `form`, such as masked.
+    /// Nor is it if `copy` lacks the field while other `copies` have it.
     fn is_usable_copy(&self, form: Form, copy: &Event, copies: &BTreeMap<String, Event>) -> bool {
         let is_added = self.value(copy).is_null() && copies.values().any(|other| !self.value(other).is_null());
         may_be_made_in(form, &dotted(self.pointer), self.value(copy)) && !is_added
     }
 
-    /// Returns whether the disputed array index may now refer to a different element in `copy`: an enclosing array changed its
-    /// length, or the disputed value (with the hash `known`) still occurs as often as before.
+    /// Returns whether the disputed field is inside an array whose elements may have shifted in `copy`, so that a different
+    /// value there proves no correction. That is the case if an enclosing array changed its length, or if the disputed value
+    /// (with the hash `known`) still occurs at least as often as before.
     fn may_have_moved(&self, disputes: &DisputeStore, disputed: &DisputedValue, copy: &Event, known: Option<&String>) -> bool {
         let is_still_there =
             disputed.times.zip(known).is_some_and(|(times, known)| self.count_matches(disputes, copy, known) >= times);
@@ -140,8 +141,8 @@ pub(super) fn applicable_agreements<'a>(
     recorded.filter(|one| one.dataset == dataset && one.purpose == purpose).collect()
 }
 
-/// Returns whether the partner `to` was sent the field at the JSON `pointer`, judging by the retained `copy` or else by its
-/// agreement. If neither exists, assumes that it was.
+/// Returns whether the partner `to` was sent the field at the JSON `pointer`. Checks `copy`, the record as it was sent, if that
+/// is still stored, and otherwise the partner's agreement. Returns `true` if neither exists any more.
 pub(super) fn receiver_has_field(agreements: &Agreements, to: &Recipient, pointer: &str, copy: Option<&Event>) -> bool {
     if let Some(copy) = copy {
         return copy.data.record.pointer(pointer).is_some();
@@ -150,8 +151,8 @@ pub(super) fn receiver_has_field(agreements: &Agreements, to: &Recipient, pointe
     !known || form(agreements, to, pointer).is_some()
 }
 
-/// Computes keyed hashes of the disputed field as each partner received it in `version`, using the retained copies, so that
-/// later versions can be compared with it.
+/// Computes keyed hashes of the disputed field as each partner received it in `version`, so that later versions can be compared
+/// with it. Reads the stored copies of the messages that were sent, and skips partners without a usable copy.
 pub(super) async fn hash_disputed_value(
     disputes: &DisputeStore,
     agreements: &Agreements,
@@ -179,8 +180,9 @@ pub(super) async fn hash_disputed_value(
     Ok(disputed)
 }
 
-/// Returns whether the disputed field has changed in another `version` of the record, by comparing the copies sent to partners
-/// with the hashes in `disputed`. A deletion counts as a change.
+/// Checks whether the disputed field has changed in another `version` of the record, by comparing the copies sent to partners
+/// with the hashes in `disputed`. A deletion counts as a change. If no copy settles it, returns `Pending` while a comparable
+/// copy is still being delivered, and otherwise `Unknown`.
 pub(super) async fn compare_version(
     disputes: &DisputeStore,
     agreements: &Agreements,

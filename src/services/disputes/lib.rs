@@ -64,7 +64,8 @@ pub enum Disputant {
 }
 
 impl Disputant {
-    /// Returns the stored form. No partner slug starts with `@`, so `@office` cannot collide with one.
+    /// Returns the string under which the party that opened a dispute is stored: the partner's slug, or `@office` for an
+    /// officer. No partner slug starts with `@`, so the two cannot collide.
     pub fn as_str(&self) -> &str {
         match self {
             Self::Partner(slug) => slug,

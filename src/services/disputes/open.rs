@@ -41,8 +41,9 @@ struct DisputedObject {
 }
 
 impl DisputedObject {
-    /// Identifies the disputed record and computes its id from the source, schema and subject. `event` is the event id and
-    /// version number, if known. Without it, looks up which of the two record id formats is stored.
+    /// Builds the identity of a disputed record, deriving its record id from the source, schema and subject. `event` is the
+    /// disputed event's id and version number, if known, and determines the id format. Without it, uses the format (plain hash
+    /// or prefixed) under which the record is stored, or else the plain hash.
     async fn find(
         disputes: &DisputeStore,
         source: &str,

@@ -101,8 +101,8 @@ async fn is_query(disputes: &DisputeStore, reference: &DeliveryRef) -> Result<bo
     verification::repository::queries::was_sent_since(&disputes.store, &reference.delivery, since).await
 }
 
-/// Returns whether the delivery is still queued for the partner or in flight. Returns `false` if `reference` has no occurrence
-/// prefix to search by.
+/// Returns whether the delivery `reference` is still queued for the partner or in flight. The search needs `reference.prefix`,
+/// the start of the id of the event's publication, and returns `false` without it.
 async fn is_open(disputes: &DisputeStore, partner: &str, reference: &DeliveryRef) -> Result<bool, Error> {
     let Some(prefix) = reference.prefix.as_deref() else { return Ok(false) };
     let subscription = SubscriptionId::from(partner);

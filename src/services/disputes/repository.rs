@@ -341,8 +341,8 @@ pub(super) async fn record_comparison(store: &Store, id: &str, event_id: &str, r
     store.write(sql, &[id.into(), event_id.into(), result.as_str().into()]).await.map(drop)
 }
 
-/// Returns whether an earlier check found that the record version with this `event_id` and version number, or a later duplicate
-/// of it, still has the disputed value.
+/// Returns whether an earlier check found the disputed value unchanged, either in the record version `event_id` or in a version
+/// with a number above `sequence`, such as a later duplicate of it.
 pub(super) async fn was_unchanged(store: &Store, dispute: &Dispute, event_id: &str, sequence: i64) -> Result<bool, Error> {
     let sql = "SELECT id FROM dispute WHERE id = $1 AND checked = 'unchanged' AND (checked_event = $3 OR checked_event IN ( \
                SELECT event_id FROM fence WHERE object_id = $2 AND sequence > $4 \
@@ -412,7 +412,7 @@ pub(super) async fn waivers(store: &Store, id: &str) -> Result<Vec<Waiver>, Erro
 }
 
 /// Stores the `delivery` id of the message that tells the partner `to` to delete the wrong record, before it is published.
-/// Returns `false` if that partner has been waived or another router has sent the message.
+/// Returns `false` if the dispute `id` no longer waits for that partner, or another router has sent the message.
 pub(super) async fn record_withdrawal_attempt(store: &Store, id: &str, to: &Receiver, delivery: &str) -> Result<bool, Error> {
     let sql = "UPDATE dispute_receiver SET delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
     Ok(store.write(sql, &[id.into(), to.subscription.as_str().into(), delivery.into()]).await? > 0)
@@ -455,8 +455,9 @@ pub(super) async fn mark_received(store: &Store, id: &str, receipts: &[ReceivedC
     store.write(sql, &[Arg::from(&rows), id.into()]).await.map(drop)
 }
 
-/// Returns whether `matches` accepts any occurrence id (the id of one publication of an event) that starts with `prefix`, has
-/// unfinished deliveries, and has no dead letter for the partner.
+/// Returns whether any unfinished publication of an event has an occurrence id that starts with `prefix` and satisfies
+/// `matches`. A publication is unfinished while it has open deliveries. Publications with a dead letter for `partner` are
+/// skipped.
 pub(super) async fn any_open_occurrence(
     store: &Store,
     partner: &str,

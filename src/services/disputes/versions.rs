@@ -59,9 +59,9 @@ impl Version {
     }
 }
 
-/// Loads the versions of the record `object` that were sent to at least one partner, oldest first. `also` adds an event id and
-/// version number that the caller knows, because only the latest version is indexed for records routed before version history
-/// was kept.
+/// Loads the versions of the record `object` that were sent to at least one partner, oldest first. `also` is the event id and
+/// version number of one more version to include. It is needed for records routed before version history was kept, because only
+/// their latest version is indexed.
 pub(super) async fn load_delivered(store: &Store, object: &str, also: Option<(&str, i64)>) -> Result<Vec<Version>, Error> {
     let mut versions = with_withdrawals(store, object, also).await?;
     versions.retain(|version| !version.to.is_empty());
@@ -103,10 +103,11 @@ pub(super) async fn with_withdrawals(store: &Store, object: &str, also: Option<(
     Ok(versions)
 }
 
-/// Returns the schema version from which a record's id is derived, given the `dataschema` that the caller named.
+/// Returns the schema version from which a record's id is derived: the given `dataschema` if the database knows the record (and
+/// `event`, if given) under it, and otherwise the schema's first version.
 ///
-/// A later schema version has its own record IDs unless its events [widen](Event::widens) the first version. The later version
-/// is returned if the database knows the record (and the event, if given) under it. Otherwise the first version is returned.
+/// The lookup is needed because a later schema version has its own record IDs, unless its events [widen](Event::widens) the
+/// first version.
 pub(super) async fn resolve_schema(
     store: &Store,
     source: &str,
@@ -151,7 +152,8 @@ fn apply_received_entry(version: &mut Version, at: (i64, i64), body: &Value) {
     version.persons = body["persons"].as_array().into_iter().flatten().map(text).collect();
 }
 
-/// Loads the events sent under these delivery IDs, for those copies that are still retained.
+/// Loads the events as they were sent to partners under these delivery IDs, keyed by delivery ID. Deliveries whose content is
+/// no longer stored or cannot be read are omitted.
 pub(super) async fn copies(disputes: &DisputeStore, deliveries: &[String]) -> Result<BTreeMap<String, Event>, Error> {
     let ids: Vec<&str> = deliveries.iter().map(String::as_str).collect();
     let copies = DeliveryTable::Sent.read(&disputes.store, &disputes.keys, &ids).await?;
@@ -163,8 +165,9 @@ pub(super) async fn receipts(store: &Store, deliveries: &[String]) -> Result<BTr
     ledger::repository::receipts::of_deliveries(store, deliveries).await
 }
 
-/// Returns receipt times and receipts by delivery ID from the ledger entries of these record versions, because the database
-/// expires receipts. The ledger is queried again only for the withdrawals among `deliveries`, which are separate events.
+/// Returns the delivery receipts that the ledger has for these record versions, as delivery ID to (time, receipt). The ledger
+/// is used because the database expires receipts. Deletions that the hub generated for partners are separate events, so their
+/// receipts are queried only if they are in `deliveries`.
 pub(super) async fn receipts_from_ledger(
     store: &Store,
     versions: &[Version],

@@ -70,7 +70,8 @@ fn bad(text: &str, expected: &str) -> Vec<Fault> {
     vec![Fault::new(FOLDER_UNAVAILABLE, text).at_column("url").expected(expected)]
 }
 
-/// Writes a file into the folder's `out` directory. Returns whether the folder had to be created.
+/// Writes the file `name` into the `out` subdirectory of `folder`. Returns `true` if `folder` itself did not exist and was
+/// created.
 fn put_into(folder: &Path, name: &str, bytes: &[u8]) -> std::io::Result<bool> {
     let is_new = !folder.exists();
     durable::write(&folder.join("out"), name, bytes).map(|()| is_new)
@@ -116,9 +117,9 @@ impl FileTransport {
         inbox.finished()
     }
 
-    /// Removes the file `name` from the bank's `in` directory if it has stayed empty for a long time, and returns whether it
-    /// had. Being briefly unchanged is not enough, because a bank's program may create the file first and write it only after
-    /// all its checks.
+    /// Removes the file `name` from the bank's `in` directory if it has stayed empty for a long time. Returns `true` in that
+    /// case. A short wait is not enough, because a bank's program may create the file first and write it only after all its
+    /// checks.
     pub async fn remove_if_left_empty(&self, name: &str) -> Result<bool, Fault> {
         let is_left = self.inbox.lock().unwrap_or_else(PoisonError::into_inner).is_left_empty(name);
         if is_left {

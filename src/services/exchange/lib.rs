@@ -157,9 +157,10 @@ async fn housekeeping(hub: &Hub, verification: &VerificationStore) {
     }
 }
 
-/// Sends asset verification queries to the provider `code` and collects its answers until cancelled. Cancels `scanned` after
-/// the first pass without a database error, even if the provider's folder failed, so that one folder cannot block all
-/// deadlines.
+/// Sends asset verification queries to the provider `code` and collects its answers until cancelled.
+///
+/// The token `scanned` tells deadline enforcement that it may start. It is cancelled after the first pass without a database
+/// error, even if the provider's folder failed, so that one folder cannot block all deadlines.
 async fn lane(
     hub: Arc<Hub>,
     code: String,

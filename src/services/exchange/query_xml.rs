@@ -127,9 +127,11 @@ fn row(bytes: &[u8], path: &str) -> Result<Map<String, Value>, Fault> {
     row.data.as_object().cloned().ok_or_else(wrong)
 }
 
-/// Returns whether `name` is an XML attribute in a bank's answer that can safely be ignored. Most describe only formatting. But
-/// ignoring `Ccy="USD"` or `unit="万元"` would turn the amount into yuan, and ignoring `per="year"` would turn it into a monthly
-/// wage. `elements` is the element table in use, since on an account a period is only its term.
+/// Returns whether `name` is an XML attribute in a bank's answer that can safely be ignored. Most only describe formatting. A
+/// currency or unit other than yuan, such as `Ccy="USD"` or `unit="万元"`, cannot be ignored.
+///
+/// Nor can a period such as `per="year"` if `elements` is the table `ITEM`, because the amount would be read as a monthly wage.
+/// On an account, a period is only its term.
 fn is_ignorable_attribute(name: &str, value: &Value, elements: &[(&str, &str)]) -> bool {
     let Some(name) = name.strip_prefix('@') else { return false };
     let text = value.as_str().unwrap_or_default();
@@ -154,7 +156,8 @@ fn put(fields: &mut Map<String, Value>, elements: &[(&str, &str)], name: String,
     fields.insert(name, value);
 }
 
-/// Reduces an element to its text if all its attributes can be ignored.
+/// Returns the text of a parsed XML element, or null if it has none, provided that it has no child elements and only ignorable
+/// attributes. Otherwise returns `value` unchanged.
 fn plain(value: Value, elements: &[(&str, &str)]) -> Value {
     match value {
         Value::Object(mut members)

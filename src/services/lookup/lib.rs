@@ -226,8 +226,9 @@ impl<'h> LookupService<'h> {
         Ok(received.filter_map(objects).flatten().collect())
     }
 
-    /// Returns the IDs of the dataset's records that would have `number` as their key in any source system, and of those in the
-    /// case with this number. The number may be one of the partner's pseudonyms.
+    /// Returns candidate record IDs for a lookup by `number`, which may be one of the partner's pseudonyms. These are the IDs
+    /// that a record with this key would have in each source system, whether or not it exists, and the IDs of the dataset's
+    /// records in the case with this number.
     async fn of_number(&self, partner: &str, number: &str, dataset: &str) -> Result<BTreeSet<String>, Error> {
         let (number, mut objects) = (self.hub.agreements.source_key(partner, Scope::Field, number), BTreeSet::new());
         for system in ledger::books::systems(&self.hub.store).await? {

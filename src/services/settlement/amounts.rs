@@ -50,10 +50,10 @@ pub(super) fn is_amount(field: &str) -> bool {
 }
 
 impl BillAmounts {
-    /// Parses the amounts of a medical bill from `input`, which is at the JSON pointer `at` in the whole request `case`. With
+    /// Parses the amounts of a medical bill from `input`, the object at the JSON pointer `at` within the request `case`. With
     /// `reversal`, expects negative amounts.
     ///
-    /// Payments by other payers are also read from `case`, because missing them would increase the aid.
+    /// Payments by other payers are also read from the top level of `case`, because missing them would increase the aid.
     ///
     /// # Errors
     /// A field is missing or misspelt, has the wrong format or sign, or has two different values.

@@ -23,7 +23,8 @@ impl From<db::Error> for Error {
 }
 
 impl Error {
-    /// Converts this into the error to show to the caller.
+    /// Converts this settlement error into the error to show to the caller. An unknown outcome gets a hint to query by the
+    /// idempotency key and never resend with a new key.
     pub fn fault(self) -> Fault {
         match self {
             Self::Refused(fault) => fault,

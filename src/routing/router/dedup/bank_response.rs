@@ -14,8 +14,8 @@ use versions::repository::objects;
 const ANSWERED_EARLY: &str = "dated-before-sending";
 
 impl BatchState {
-    /// For each payment whose latest version is dated after a bank response in this batch, loads the version number
-    /// (`sequence`) that preceded that latest version.
+    /// Loads the second-latest version number (`sequence`) of each payment whose latest version is dated after a bank response
+    /// in this batch. It is needed to decide whether that response is stale or only dated too early.
     pub(super) async fn load_previous_sequences(&mut self, store: &Store, items: &[Item]) -> Result<(), Error> {
         let early = items.iter().filter(|item| item.event.is_bank_answer()).filter_map(|item| {
             let last = self.latest.get(&item.object).filter(|last| last.sequence > item.event.sequence)?;
@@ -45,11 +45,14 @@ impl BatchState {
         is_early
     }
 
-    /// Returns whether `event` is a bank response that belongs after the latest version of the payment `object`, whose version
-    /// number is `last`.
+    /// Returns whether `event` is a bank response that should be ordered after the payment's latest version, whose version
+    /// number is `last`. `object` is the payment's record id.
     ///
-    /// If the payroll line was sent again, the response may belong to the first sending, so it does not follow. If the latest
-    /// version is a response that was raised directly above its line, the dates of the two responses decide.
+    /// If the latest version is the payroll line (`SENT`), it must be the only version. Otherwise the response may belong to an
+    /// earlier sending.
+    ///
+    /// If the latest version is a response numbered one above its payroll line, `event` must have a different status and the
+    /// same or a later date.
     fn follows(&self, event: &Event, object: &str, last: i64) -> bool {
         let earlier = self.previous_sequences.get(object).copied();
         self.states.get(object).filter(|_| event.is_bank_answer()).is_some_and(|case| match case.state.as_str() {

@@ -26,8 +26,8 @@ pub fn id_of(rule: &str, object_id: &str) -> String {
 /// Upserts supervision alerts. An existing alert keeps its state, except that a `gone` alert (whose cause had disappeared) is
 /// reopened.
 ///
-/// The due date is reset if the severity changed or the alert is reopened. The exception is an alert that went away during a
-/// person split that was later undone, and has the same evidence.
+/// The due date is reset if the severity changed or the alert is reopened. It is kept if the alert became `gone` when a person
+/// was split in two, that split was undone, and the evidence is the same.
 ///
 /// # Errors
 /// The database failed.

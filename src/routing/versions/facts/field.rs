@@ -81,7 +81,8 @@ pub(super) fn derived_field(event: &Event) -> Option<(&'static str, Cow<'_, Valu
     }
 }
 
-/// Returns the event's day, capped at today, so that a mistyped year cannot extend a benefit.
+/// Returns the event's date as `yyyy-mm-dd`, or today if that date is in the future, so that a mistyped year cannot extend a
+/// benefit.
 pub(super) fn effective_day(event: &Event) -> String {
     event.day().min(clock::iso_date(clock::today()))
 }
@@ -91,8 +92,9 @@ pub fn fields_of(dataset: &str) -> Option<&'static [&'static str]> {
     FIELDS.iter().find(|(name, _)| *name == dataset).map(|(_, fields)| *fields)
 }
 
-/// Reduces a record field to what the supervision rules need: the steps of a `history`, the division and official status of a
-/// complaint's `target`, and the person keys of household `members` who are not covered. Other fields are unchanged.
+/// Reduces a record field to what the supervision rules need. A `history` keeps each step's name and time. A complaint's
+/// `target` keeps its division and whether it is an office or official. Household `members` become the person keys of those
+/// with `covered: false`. Other fields are unchanged.
 pub(super) fn reduce_field<'v>(field: &str, value: &'v Value) -> Cow<'v, Value> {
     Cow::Owned(match field {
         "history" => {

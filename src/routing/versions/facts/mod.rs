@@ -98,8 +98,8 @@ fn links<'a>(
 }
 
 /// Stores a batch's supervision facts (the record values that the fraud rules read) and marks them for evaluation. The last
-/// version of each record wins. A delete keeps the preceding version's data, and the first of consecutive deletes sets the
-/// deletion date.
+/// version of each record wins. A deleted record is marked as deleted but keeps its data. If it is deleted several times in a
+/// row, the first deletion's date is stored.
 ///
 /// # Errors
 /// The database failed.

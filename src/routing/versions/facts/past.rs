@@ -43,9 +43,9 @@ pub(super) fn is_kept(dataset: &str) -> bool {
     carry_over::of(dataset).is_some()
 }
 
-/// Merges history, such as ended cases or former accounts, from each record's earlier versions into its supervision fact.
-/// Returns the batch's last non-delete fact by record id, only for records that had an earlier version in a dataset with
-/// history.
+/// Returns, by record id, supervision facts (values that the fraud rules read) extended with history from earlier versions,
+/// such as ended cases or former bank accounts. Each is the record's last fact in the batch that is not a deletion. Records
+/// without an earlier version, and datasets that keep no history, are omitted.
 pub(super) async fn carried(tx: &mut Tx, keys: &Keys, facts: &[&Fact]) -> Result<BTreeMap<String, Fact>, Error> {
     let (mut last, mut carried) = (stored(tx, keys, facts).await?, BTreeMap::new());
     for &fact in facts {

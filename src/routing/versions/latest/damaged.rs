@@ -27,11 +27,11 @@ pub struct DamagedPackSweep {
 }
 
 impl DamagedPackSweep {
-    /// Continues the scan for damaged packs (blocks of stored records) that hold no latest version any more, and deletes them
-    /// at the end. Returns `false` if the time budget ran out first.
+    /// Deletes the damaged packs (blocks of stored records) that no longer hold any record's latest version. Returns `false` if
+    /// the scan for them ran out of time, and the next call resumes it.
     ///
-    /// Nothing is deleted during a backfill. Records that were stored again lie beyond its end, so only the damaged pack shows
-    /// that it is incomplete.
+    /// Nothing is deleted during a backfill. It does not read records that were stored again after it began, so only the
+    /// damaged pack shows that it is incomplete.
     ///
     /// # Errors
     /// The database failed. The next call resumes at the same position.
@@ -55,8 +55,8 @@ impl DamagedPackSweep {
         Ok(true)
     }
 
-    /// Reads where the next `limit` records are stored, and removes those packs (blocks of records) from the deletion
-    /// candidates. Returns `false` if no records are left.
+    /// Scans the next `limit` records, and removes the packs (blocks of stored records) that hold their latest versions from
+    /// the set of packs to delete. Returns `false` if no records were left to scan.
     async fn scan_page(&mut self, store: &Store, limit: i64) -> Result<bool, Error> {
         let page = objects::packs_of_objects_after(store, &self.after, limit).await?;
         let Some((last, _)) = page.last() else { return Ok(false) };

@@ -39,7 +39,8 @@ pub fn keeps(event: &Event) -> bool {
     !event.is_deletion() && keeps_dataset(event.dataset_name())
 }
 
-/// Whether the latest versions of a dataset's records are kept.
+/// Returns whether the hub stores the latest version of this dataset's records in full. It does so for all datasets except
+/// `asset-query` and `asset-report`, which hold financial data.
 pub fn keeps_dataset(dataset: &str) -> bool {
     !EXCLUDED_DATASETS.contains(&dataset)
 }

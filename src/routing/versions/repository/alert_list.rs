@@ -242,8 +242,8 @@ impl AlertFilter {
         }
     }
 
-    /// Reads the matching alerts at the positions `range`, sorted by the indexed columns `by`. `of` optionally restricts one
-    /// column to some values.
+    /// Reads the matching alerts at the zero-based positions `range`, sorted by the indexed columns `by`. With `of`, reads only
+    /// alerts that have one of the given values in the given column.
     async fn read(
         &self,
         store: &Store,
@@ -369,7 +369,8 @@ pub struct SearchMatches {
 }
 
 impl AlertFilter {
-    /// Returns the IDs of up to [`MAX_RESULTS`] matching alerts, ordered by due date. Each field is searched through its own
+    /// Returns the IDs of up to [`MAX_RESULTS`] alerts that match both this filter and a search term, ordered by due date.
+    /// `found` holds the rules, officers and other field values that the term matched. Each field is searched through its own
     /// index with the same limit.
     ///
     /// # Errors
@@ -433,8 +434,9 @@ fn divisions(state: &str) -> String {
 }
 
 impl SearchMatches {
-    /// Returns a copy whose division code prefixes are restricted to `division`, or for a township to its county, from which
-    /// alerts are delegated. Each division with alerts costs an index lookup, whether or not the list may show it.
+    /// Returns a copy of these search matches whose division code prefixes are narrowed to `division`. For a township they are
+    /// narrowed to its county, which delegates alerts to it. This saves work, because each division with alerts costs an index
+    /// lookup even if the list may not show it.
     fn within(&self, division: &str) -> Self {
         let scope = division.get(.."220101".len()).unwrap_or(division);
         let shared = self.divisions.iter().filter(|prefix| prefix.starts_with(scope) || scope.starts_with(prefix.as_str()));

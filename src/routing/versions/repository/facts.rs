@@ -154,8 +154,8 @@ pub(crate) async fn upsert_facts(tx: &mut Tx, keys: &Keys, facts: &[&Fact], at: 
     tx.put(format!("{ADD_LINKS} {OR_UPDATE_LINKS}"), [link_rows(facts)]).await
 }
 
-/// Stores, as former links, the persons, cases and accounts of record versions that were superseded within their batch. An
-/// account that an allowance had for some months did receive payments.
+/// Stores, as former links, the persons, cases and bank accounts named by record versions that a later version in the same
+/// batch replaced. These links still matter: an account that an allowance used for some months did receive payments.
 pub(crate) async fn add_superseded_links(tx: &mut Tx, facts: &[&Fact]) -> Result<(), Error> {
     let sql = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 1 \
      FROM {rows} WHERE value ->> 1 <> '' ON CONFLICT DO NOTHING";
@@ -318,8 +318,8 @@ pub struct EvaluatedFact {
 /// Marks records as evaluated by the supervision rules, and returns how many were marked. A record that changed in the meantime
 /// still awaits evaluation.
 ///
-/// On PostgreSQL, also skips records that a router is changing. The router locks facts in a different order and alerts after
-/// them, so waiting would deadlock.
+/// On PostgreSQL, also skips records that a router is changing. Waiting would deadlock, because the router locks `fact` rows in
+/// a different order and then locks alerts.
 ///
 /// # Errors
 /// The database failed.
@@ -550,8 +550,9 @@ pub async fn mark_alerts_gone(tx: &mut Tx, ids: &[String]) -> Result<(), Error> 
 /// The rule id of the router's alert for a record whose ID number does not lead to its person.
 pub const NUMBER_NOT_USED: &str = "number-not-used";
 
-/// Marks the open `number-not-used` alerts (a resident ID number does not identify its person) of the records `objects` as
-/// `gone`, if the record's latest version did not raise them or the person now has a valid ID number.
+/// Marks the open `number-not-used` alerts of the records `objects` as `gone` (cause has disappeared) where they no longer
+/// apply. Such an alert says that a resident ID number does not identify its person. It ends if the record was deleted, its
+/// latest version did not raise the alert, or the person now has a valid ID number.
 ///
 /// # Errors
 /// The database failed.
@@ -635,7 +636,8 @@ pub async fn rules_with_open_alerts(store: &Store) -> Result<Vec<(String, i64)>,
     Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Marks up to 1,000 open alerts of a rule as `gone` and returns their IDs. The limit keeps routers from waiting for long.
+/// Marks up to 1,000 open alerts of a rule as `gone` (cause has disappeared), and returns their IDs. The limit keeps routers
+/// from waiting long for the locks.
 ///
 /// # Errors
 /// The database failed.
@@ -645,7 +647,8 @@ pub async fn end_alerts_of_rule(tx: &mut Tx, rule: &str) -> Result<Vec<String>, 
     Ok(tx.read(sql, &[rule.into(), clock::millis().into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Suppresses an open alert, and returns whether it was open.
+/// Sets an open supervision alert to the state `suppressed` and stores the `reason`. Returns `false` if the alert is unknown or
+/// not open.
 ///
 /// # Errors
 /// The database failed.
@@ -684,7 +687,8 @@ pub struct AlertChange<'a> {
     pub at: i64,
 }
 
-/// Applies an officer's change. Returns false if the alert's state does not allow it, or its assignee is not the expected one.
+/// Reassigns, closes, suppresses or reopens a supervision alert for an officer. Returns `false` if the alert's state does not
+/// allow that, or if its current assignee differs from `change.expected`.
 ///
 /// # Errors
 /// The database failed.
@@ -1004,8 +1008,8 @@ pub async fn fact_versions_of_persons(tx: &mut Tx, keys: Rows) -> Result<Vec<Fac
         .collect())
 }
 
-/// Returns the current and earlier event ids of each `related_id` record, each labelled with the `object_id` and `system` of
-/// the record that it belongs to.
+/// Loads the current and earlier event ids of the record `related_id` of each entry in `related`. Each event id is returned
+/// with that entry's `object_id` and `system`, which identify the parent record, instead of with `related_id`.
 ///
 /// # Errors
 /// The database failed.

@@ -131,8 +131,8 @@ pub async fn latest_event_id(store: &Store, object_id: &str) -> Result<Option<St
     Ok(store.read(sql, &[object_id.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Takes the id of one record under both id schemes, `hashed` and prefixed (`placed`). Returns the id under which the record is
-/// stored, or `None` if it is unknown.
+/// Returns whichever of two candidate ids a record is stored under, or `None` if the record is unknown. `hashed` is its id in
+/// the plain hash format, and `placed` its id in the prefixed format.
 pub async fn known_object(store: &Store, hashed: &str, placed: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT object_id FROM fence WHERE object_id IN ($1, $2)";
     Ok(store.read(sql, &[hashed.into(), placed.into()]).await?.first().map(|row| row.text(0)))
@@ -280,8 +280,8 @@ pub(crate) async fn relocate(tx: &mut Tx, moved: &[Relocation<'_>]) -> Result<u6
     tx.execute(&sql, &[relocation_rows(moved)]).await
 }
 
-/// Counts as superseded the versions that compaction copied to a new pack (block of stored records) but that their record does
-/// not point to, so that a later compaction removes them.
+/// Counts as superseded the copies that compaction wrote to a new pack (block of stored records) but that are not their
+/// record's latest version. A later compaction then removes them.
 pub(crate) async fn count_unused_copies(tx: &mut Tx, moved: &[Relocation<'_>]) -> Result<(), Error> {
     let sql = "INSERT INTO latest_past (pack, records) SELECT CAST(value ->> 3 AS BIGINT), COUNT(*) FROM {rows} WHERE NOT EXISTS \
                (SELECT 1 FROM fence WHERE object_id = value ->> 0 AND pack = CAST(value ->> 3 AS BIGINT)) GROUP BY 1";

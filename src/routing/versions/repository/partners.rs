@@ -22,8 +22,9 @@ pub async fn all(store: &Store) -> Result<Schemes, Error> {
         .collect()
 }
 
-/// Stores the subject scheme (source keys or pseudonyms) of each partner and dataset that has none yet. The default rows, which
-/// name no dataset, of the partners in `resolved` are removed in the same transaction.
+/// Stores, for each partner and dataset in `schemes`, whether event subjects are sent as source keys or as pseudonyms. Existing
+/// entries are unchanged. In the same transaction, deletes the partner-wide default (the row without a dataset) of each partner
+/// in `resolved`.
 ///
 /// # Errors
 /// The database failed.
@@ -38,8 +39,8 @@ pub async fn add(store: &Store, schemes: &Schemes, resolved: &[&str]) -> Result<
     tx.commit().await
 }
 
-/// Starts switching a partner's dataset from the source system's keys to pseudonymous subjects. The switch is complete when the
-/// backfill with the id `backfill` is. With an empty id it stays open.
+/// Starts switching a partner's dataset from the source system's keys to pseudonyms as event subjects. The switch ends when the
+/// backfill with the id `backfill` finishes. If that id is empty, the switch stays in progress.
 ///
 /// # Errors
 /// The database failed.
@@ -80,7 +81,7 @@ impl StoredCopy {
         self.0.str(1)
     }
 
-    /// The write time, in Unix milliseconds.
+    /// Returns when this stored copy of a delivery was written, in Unix milliseconds.
     pub fn at(&self) -> i64 {
         self.0.int(2)
     }

@@ -47,19 +47,20 @@ pub(super) fn restart_if_needed(work: &mut UnitOfWork<'_>, id: &str) {
 }
 
 /// Returns the application time (Unix milliseconds) of a platform request that is active again after its service request
-/// `given_up` ended: the newly reported time if it is after that end, otherwise the original time. With the original date, a
-/// decision made elsewhere in between would count as its own.
+/// `given_up` ended. This is the newly reported time if that is after the end, and otherwise the original time. Always using
+/// the original time would make a decision taken elsewhere in between count as this request's result.
 fn requested_at(request: &PlatformRequest, given_up: &Matter) -> i64 {
     let at =
         if matches!(request.status.as_str(), "SUBMITTED" | "SUPPLEMENT") { request.reported_at } else { request.accepted_at };
     if at > given_up.ended_at { at.max(request.first_at) } else { request.first_at }
 }
 
-/// Checks the open service request of the platform request `id`, and splits off platform requests that were linked by citizen
-/// and item but turn out to be from another citizen. Otherwise one citizen would get the other's result and no result of their
-/// own.
+/// Splits wrongly linked platform requests off the open service request that contains the platform request `id`. Only links
+/// made by matching citizen and service item are checked.
 ///
-/// Also splits off a request that was decided before the first request was made, as when history is loaded late.
+/// A request is split off if it turns out to be from another citizen, who would otherwise get someone else's result and none of
+/// their own. It is also split off if it was decided before the service request's first platform request was made, as when
+/// history is loaded late.
 pub(super) fn break_derived_links(work: &mut UnitOfWork<'_>, id: &str) {
     let matter = work.requests.get(id).and_then(|request| work.matters.get(&request.matter));
     let Some(matter) = matter.filter(|matter| matter.is_open()) else { return };

@@ -65,8 +65,9 @@ pub(crate) async fn save(tx: &mut Tx, keys: &Keys, matters: &[Matter]) -> Result
     Ok(tx.execute(SAVE, &[rows]).await? == matters.len() as u64)
 }
 
-/// Returns a service request's column values and its JSON body. Encrypted fields are re-encrypted, because key rotation does
-/// not change the version, and a service request loaded before a rotation must not write back old ciphertext.
+/// Returns a service request's column values and its JSON body, with encrypted fields re-encrypted under the current key. Key
+/// rotation does not change a row's version, so optimistic locking would not stop a service request loaded before a rotation
+/// from writing back old ciphertext.
 fn row(keys: &Keys, one: &Matter) -> impl Cells {
     let body = serde_json::to_string(one).unwrap_or_default();
     let body = reencrypt_text(keys, &body, &[]).unwrap_or(body);
@@ -179,7 +180,7 @@ pub async fn list(store: &Store, filter: &Filter) -> Result<Vec<Matter>, Error> 
     Ok(store.read(&sql, &args).await?.iter().filter_map(matter).collect())
 }
 
-/// Builds the SQL for [`list`].
+/// Builds the SQL for [`list`]. If the `state` filter is `open`, the query uses the partial index of open service requests.
 fn list_sql(state: &str) -> String {
     let (open, order) = if state == "open" {
         // Match the condition of the partial index `service_matter_open`.
@@ -252,8 +253,8 @@ const UNDER_WAY: &str = "SELECT id, opened_at FROM service_matter m WHERE state 
      AND NOT EXISTS (SELECT 1 FROM service_case c WHERE c.matter = m.id AND c.status <> 'GONE') \
      AND (opened_at, id) > ($3, $4) ORDER BY opened_at, id LIMIT $5";
 
-/// Returns a paged query for the ids of dispatched service requests that have no partner but that one could now take. `served`
-/// lists each `department/division prefix` that a partner covers.
+/// Returns a paged query for the ids of dispatched service requests that have no partner assigned, although a partner now
+/// covers their department and division. `served` lists each `department/division prefix` that a partner covers.
 pub(crate) fn dispatched_without_partner(served: &[String]) -> Scan<String> {
     ids_by_opening_time(UNREACHED, vec![Arg::rows(served)])
 }

@@ -109,7 +109,8 @@ pub(crate) async fn applicant_records<'a>(
     Ok(tx.read(sql, &[Arg::rows(ids)]).await?.iter().map(record).collect())
 }
 
-/// Builds the JSON parameter for a `{rows}` placeholder whose statement reads fields by name.
+/// Serializes `rows` as a JSON array of objects, to bind to the `{rows}` placeholder of an SQL statement that reads their
+/// fields by name.
 fn json_rows(rows: &[impl Serialize]) -> Arg {
     serde_json::to_string(rows).unwrap_or_default().into()
 }
@@ -214,8 +215,9 @@ const MARK_PROCESSED: &str = "UPDATE service_request SET matter = value ->> 1, l
      words = substr(words, length(value ->> 6) + 1) FROM {rows} WHERE object_id = value ->> 0 \
      AND COALESCE(news = 1 AND matter = value ->> 5 AND substr(words, 1, length(value ->> 6)) = value ->> 6, FALSE)";
 
-/// Stores the service request that each platform request is linked to, and marks it as processed unless it has changed again.
-/// Each comes with the id of the service request that it was in when loaded. Returns the number of updated rows.
+/// Saves each platform request's link to its service request, and marks it as processed unless it has changed again. Each is
+/// paired with the id of the service request that it was in when loaded, and is skipped if that link has changed since. Returns
+/// the number of updated rows.
 pub(crate) async fn mark_processed(tx: &mut Tx, requests: &[(&PlatformRequest, &str)]) -> Result<u64, Error> {
     let rows = Arg::rows(requests.iter().map(|(one, previous_matter)| {
         (
@@ -393,8 +395,9 @@ const CASES: &str = "WITH today AS (SELECT value, \
      news = 1, words = CASE WHEN service_case.news = 1 AND length(service_case.words) < 4000 \
      THEN service_case.words || excluded.words ELSE excluded.words END WHERE excluded.sequence >= service_case.sequence";
 
-/// Links assistance cases and entitlements to the service requests that they answer, and returns the number of links written. A
-/// citizen with more than `max_matters` open service requests counts as a placeholder and gets no new links.
+/// Links assistance cases and entitlements to the service requests that they resulted from, and returns the number of links
+/// written. A citizen with more than `max_matters` open service requests gets no new links, because that identity is assumed to
+/// be a placeholder entered for many people.
 pub(crate) async fn link_cases(tx: &mut Tx, cases: &[CaseVersion<'_>], max_matters: i64) -> Result<u64, Error> {
     tx.execute(CASES, &[json_rows(cases), max_matters.into()]).await
 }
@@ -425,8 +428,10 @@ const UNLINK_SURPLUS_CASES: &str = "DELETE FROM service_case AS c WHERE c.object
         AND (o.system = s.system OR m.opened_at <= (SELECT w.opened_at FROM service_matter w WHERE w.id = c.matter))))";
 
 /// Detaches source system cases, given by record id, from open service requests if they were deleted or now belong to another
-/// citizen. With `has_new_links`, also unlinks a case from a service request that has another case, if it is the only case of a
-/// different one.
+/// citizen.
+///
+/// With `has_new_links`, also resolves a case that matches two service requests, as when a citizen applies twice. If it is the
+/// only case of one of them, it is unlinked from the one that has another case.
 pub(crate) async fn prune_case_links(
     tx: &mut Tx,
     cases: &BTreeMap<String, LatestCase>,

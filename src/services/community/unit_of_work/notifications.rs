@@ -16,8 +16,8 @@ use model::china::keyed_hash::KeyedHash;
 /// Builds the outbox notifications that tell the department and the citizen-facing platforms about a change to a service
 /// request. `before` is `None` for a new one.
 ///
-/// Version numbers are offset by `restored`, the time of the last database restore in milliseconds (or 0). Partners know
-/// versions that the restore has lost, and would ignore a new step with the same version number and delivery ID.
+/// `restored`, the time of the last database restore in milliseconds (or 0), is added to each version number. Otherwise a new
+/// step could reuse the version number and delivery ID of one that the restore lost, and partners would ignore it.
 pub(super) fn entries_for_change(
     work: &UnitOfWork<'_>,
     before: Option<&Matter>,

@@ -120,8 +120,9 @@ impl UnitOfWork<'_> {
         requests::apply_changes(tx, &changes).await
     }
 
-    /// Returns the ids of the platform requests that already carry a citizen's score for a service request whose earlier
-    /// completion or rejection is only being reported now. They must be processed again to apply the score.
+    /// Returns the ids of platform requests that must be processed again to apply the citizen's score. Their score arrived
+    /// while the service request was still open, and that service request, one of `changed`, has only now become completed or
+    /// rejected.
     fn scored_requests(&self, changed: &[Matter]) -> Vec<&str> {
         let was_open = |one: &&Matter| self.before.get(&one.id).is_some_and(Matter::is_open);
         let mut scored = Vec::new();

@@ -48,16 +48,16 @@ pub(super) fn listing(folder: &Path) -> std::io::Result<Vec<(String, Stamp)>> {
     Ok(stamped.collect())
 }
 
-/// Returns a file's size and modification time. Returns `None` for files that are never read, for which only the name
-/// matters.
+/// Returns the size and modification time (Unix seconds) of a bank's `.ACK`, `.RSP` or `.ERR` file. Returns `None` if its
+/// metadata is unreadable, and for hidden and other files, which are never read.
 fn stamp(entry: &DirEntry, name: &str) -> Option<Stamp> {
     let metadata = inbox_listing::finished(name).then(|| entry.metadata().ok()).flatten()?;
     let written = metadata.modified().ok()?.duration_since(UNIX_EPOCH).ok()?;
     Some((metadata.len(), i64::try_from(written.as_secs()).ok()?))
 }
 
-/// Removes a file if its content equals `expected` and it has not changed since it was opened. The path is checked last, because
-/// reading from a share takes a while.
+/// Removes the file at `path` if the already opened `file` contains exactly `expected`, and `path` still refers to that
+/// unchanged file. `path` is checked last, because reading from a network share takes a while.
 pub(super) fn remove_if_unchanged(path: &Path, file: File, expected: &[u8]) -> std::io::Result<()> {
     let fingerprint = |file: Metadata| (file.ino(), file.len(), file.mtime(), file.mtime_nsec());
     let (opened, mut bytes) = (fingerprint(file.metadata()?), Vec::new());

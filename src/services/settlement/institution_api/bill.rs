@@ -24,8 +24,8 @@ use crate::{
 use errors::Fault;
 use model::{china::date, clock};
 
-/// Returns the names of the fields that a medical bill may have besides its amounts. `aid_pay` and `personal_pay` only echo the
-/// pre-settlement.
+/// Returns the names of the fields that a medical bill may have besides its input amounts. They include `aid_pay` and
+/// `personal_pay`, which callers only copy back from the pre-settlement response.
 fn non_amount_fields() -> Vec<&'static str> {
     [&VISIT[..], &["seq", "offline", "aid_pay", "personal_pay", "input"][..]].concat()
 }
@@ -193,8 +193,9 @@ fn non_string_values(params: &Map<String, Value>, field: &str) -> Vec<String> {
     }
 }
 
-/// Returns whether the resident ID number `candidate` differs from that of the `patient`. Floating point corrupts the last
-/// digits, so an invalid number is compared by region and birth date only, and `0` matches anyone.
+/// Returns whether the resident ID number `candidate` belongs to someone other than `patient`. A valid number is compared in
+/// full. An invalid one is compared only by its first 14 digits (region and birth date), because floating point corrupts the
+/// last digits. `0` matches anyone.
 fn is_other_id_number(candidate: &str, patient: &str) -> bool {
     let is_rounded = candidate == "0" || candidate.get(..14) == patient.get(..14);
     normalize_id_number(candidate).map_or(!is_rounded, |number| number != patient)

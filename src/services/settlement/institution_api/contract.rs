@@ -45,7 +45,8 @@ impl Contract {
         self.open && self.terms.iter().any(|[from, to]| *from <= day && (to.is_empty() || day <= *to))
     }
 
-    /// Returns the first of `days` on which the contract is valid but not on the following day.
+    /// Returns the first of `days` that is the last day of a contract period: the contract is valid on it, but not on the next
+    /// day. Returns `None` if there is no such day.
     fn ends(&self, days: &[Date]) -> Option<Date> {
         days.iter().copied().find(|day| self.is_valid_on(*day) && day.next_day().is_some_and(|next| !self.is_valid_on(next)))
     }
@@ -105,11 +106,11 @@ impl InstitutionApi {
         Ok(found)
     }
 
-    /// Returns a pharmacy's contract for a batch of offline sales that first arrived at `at` (Unix milliseconds), or `None` if
-    /// the institution is unknown.
+    /// Returns the contract that applies to a pharmacy's batch of offline sales which first arrived at `at` (Unix
+    /// milliseconds), or `None` if the institution is unknown.
     ///
-    /// From a record written later, only the contract dates are used, because the pharmacy may have closed since. A pharmacy
-    /// that was suspended at that time is still not paid.
+    /// If the pharmacy's record was updated after `at`, its contract dates are used but it counts as open, because it may have
+    /// closed since. Otherwise its current contract applies, so a pharmacy that was suspended at that time is not paid.
     pub(super) async fn contract_as_of(&self, institution: &str, at: i64) -> Result<Option<Contract>, Error> {
         match self.recorded_after(institution, at).await? {
             Some(later) => Ok(Some(Contract { open: true, ..later })),

@@ -124,9 +124,9 @@ impl InstitutionApi {
     }
 }
 
-/// Returns the name of the field that holds the date of an eligibility check: `date`, or else `admit_date`, as in all other
-/// calls, if that is a real date. Systems send blanks, zeros, `null` or their calendar's minimum or maximum for "not yet
-/// admitted".
+/// Returns the name of the field that holds the date of an eligibility check. This is `admit_date`, as in all other calls, if
+/// `date` is absent or null and `admit_date` is no placeholder. Otherwise it is `date`. Placeholders for "not yet admitted" are
+/// blanks, zeros, `null` and years such as 0001 or 9999.
 fn day_field(params: &Map<String, Value>) -> &'static str {
     let is_end = |text: &str| ["0001", "1753", "1899", "1900", "1970", "9999"].iter().any(|year| text.starts_with(year));
     let is_day = |text: &str| !is_end(text) && text.contains(|c: char| c.is_numeric() && c != '0');

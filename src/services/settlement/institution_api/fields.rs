@@ -31,10 +31,10 @@ pub(super) const VISIT: [&str; 11] = [
 pub(super) const SETTLED: [&str; 10] =
     ["settle_no", "idem_key", "seq", "aid_pay", "personal_pay", "offline", "status", "settled_on", "repeated", "note"];
 
-/// Rejects unknown non-empty fields in eligibility checks, reversals and offline sales.
+/// Rejects unknown non-empty fields in eligibility checks, reversals and offline sales. Other calls always pass.
 ///
-/// Bills are checked with their amounts instead. Registrations may have any fields, because no money moves and all their
-/// deciding fields are required.
+/// A bill's fields are checked when its amounts are parsed. A registration may have extra fields, because it moves no money and
+/// every field that affects it is required.
 pub(super) fn check(call: InstitutionCall, params: &Map<String, Value>) -> Result<(), Fault> {
     let allowed: &[&str] = match call {
         InstitutionCall::CheckEligibility => &["id_number", "date", "admit_date"],

@@ -67,8 +67,9 @@ impl InstitutionApi {
         Ok(settlement)
     }
 
-    /// Re-enters a batch of offline pharmacy sales that a database restore has lost, as of its `sent_at`. If it counted as
-    /// received today, all sales since the backup would share one person's limit between two synchronisations.
+    /// Re-enters a batch of offline pharmacy sales that a database restore has lost, as if the hub had received it at
+    /// `params["sent_at"]`. If it counted as received today, all of a person's sales since the backup would count together
+    /// towards the limit on aid between two uploads.
     ///
     /// # Errors
     /// The same as for a batch from the terminal itself.
@@ -163,8 +164,9 @@ impl InstitutionApi {
         Ok(SettlementRequest { person_key, offline: false, details: all, ..request })
     }
 
-    /// Stores the visit of a re-entered settlement as `SETTLED`, replacing any visit with its number. An institution's retry is
-    /// built from it and must have the same content.
+    /// Stores the visit of a settlement that is re-entered after a database restore, in the state `SETTLED`, replacing any
+    /// visit with its number. If the institution retries the settlement, the request is built from this visit and must have the
+    /// same content.
     async fn store_settled_visit(&self, request: SettlementRequest) -> Result<(), Error> {
         let visit = Visit {
             visit_no: request.visit_no,

@@ -70,8 +70,8 @@ impl InstitutionApi {
         Ok(response)
     }
 
-    /// Registers a visit on behalf of an institution, which then settles it as usual. Officers use this to admit a late bill,
-    /// because neither their API instance nor a registered visit has a time limit.
+    /// Registers a visit on behalf of a hospital or pharmacy, which then settles it as usual. Officers use this to admit a bill
+    /// older than `bill_days`. That limit does not apply to officers, nor to a visit that is already registered.
     ///
     /// # Errors
     /// The same as for a registration by the institution itself.

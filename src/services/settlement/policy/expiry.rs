@@ -15,8 +15,8 @@ pub struct RuleExpiry<'a> {
 }
 
 impl Policy {
-    /// Lists the rules and overrides that expire on or after `day` without a successor. An override that ends together with
-    /// its rule is not listed separately.
+    /// Lists the medical aid rules and local overrides that end on or after `day` and are not followed by another on the next
+    /// day. An override is omitted if no rule for its category and service is in force on that next day.
     pub fn upcoming_expiries(&self, day: Date) -> Vec<RuleExpiry<'_>> {
         let ending = |to: Option<Date>| to.filter(|last| *last >= day).and_then(|last| Some((last, last.next_day()?)));
         let mut ends = Vec::new();

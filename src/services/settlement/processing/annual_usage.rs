@@ -45,9 +45,10 @@ impl SettlementService {
         Ok(names.into_iter().map(key).collect())
     }
 
-    /// Finds the hashes of all the patient's ID numbers by person key when the request's resident ID number ends in 000,
-    /// because that number no longer finds a person who has got another since admission. Returns `None` for other numbers, or
-    /// if the hashes do not include this number's own.
+    /// Returns the hashes of all the patient's resident ID numbers, looked up by person key. This fallback is for a number
+    /// ending in 000, which no longer finds a patient who has got another number since admission.
+    ///
+    /// Returns `None` for any other number, without a person key, or if the hashes do not include that of the request's number.
     async fn usage_row_keys_by_person(&self, request: &SettlementRequest) -> Result<Option<Vec<String>>, Error> {
         if request.person_key.is_empty() || !request.person.ends_with("000") {
             return Ok(None);

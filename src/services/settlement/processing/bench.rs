@@ -222,8 +222,9 @@ async fn count_settled_once(settlements: &SettlementService, run_no: &str) -> Re
     Ok(stored::count_settled_once(&settlements.store, &format!("{run_no}-")).await?)
 }
 
-/// Reconciles the load test's two hospitals against daily files with missing, extra and altered lines. Returns the numbers of
-/// differences injected, found, and present in only one of those two sets.
+/// Reconciles the load test's two hospitals against daily files with deliberately missing, extra and altered lines. Returns
+/// `(injected, found, mismatched)` counts of differences. `mismatched` counts those that were injected but not found, or found
+/// but not injected.
 async fn check_reconciliation(settlements: &SettlementService) -> Result<(usize, usize, usize), Error> {
     let (mut injected, mut found) = (BTreeSet::new(), BTreeSet::new());
     for hospital in HOSPITALS {

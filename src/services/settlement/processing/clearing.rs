@@ -158,8 +158,9 @@ async fn find(tx: &mut Tx, clearing_no: &str, institution: Option<&str>) -> Resu
         .ok_or_else(|| Fault::new(NO_STATEMENT, "statement not found").at_pointer("/clearing_no").into())
 }
 
-/// Adds the sums of settlements or losses that are in no monthly statement yet to their draft statement in `found`. If that
-/// statement is already issued, they all count as waiting for a later one.
+/// Adds `open`, the sums of settlements or losses that are in no monthly statement yet, to the matching draft statement in
+/// `found`, creating it if needed. If that statement is already issued, adds them to its `waiting` totals instead, because they
+/// must go into a later one.
 fn add_open(found: &mut BTreeMap<String, StoredStatement>, open: OpenAmounts) {
     let Sums { lines, aid, adjusted, loss, waiting, waiting_aid } = open.sums;
     let StoredStatement { state, sums, .. } = found.entry(open.clearing_no.clone()).or_insert_with(|| StoredStatement {

@@ -78,8 +78,8 @@ async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<UnpublishedS
     }
 }
 
-/// Marks settlements as published, and counts and saves their `sent` events for reconciliation, except for rows that another
-/// process has marked since they were read.
+/// Marks the settlements `rows` as published. In the same transaction, adds their `sent` events to the reconciliation totals
+/// and to the outbox of records awaiting routing. Skips rows that another process has marked since they were read.
 async fn mark_published(store: &Store, keys: &Keys, rows: &[UnpublishedSettlement], mut sent: Vec<Event>) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     let marked = settlements::mark_published(&mut tx, rows).await?;

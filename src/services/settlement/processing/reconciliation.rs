@@ -166,8 +166,9 @@ fn is_of_status(stored: &RecordedDifference) -> bool {
     stored.result == Outcome::StatusDiff.as_str()
 }
 
-/// Finds the lines of an institution's daily file that the hub has on another day or as adjustments. Returns by idempotency key
-/// whether the county has ruled on each. Their differences are stored under the hub's date.
+/// Finds the lines that appear only in the institution's daily file, but that the hub has on another day or as adjustments.
+/// Returns a map from idempotency key to whether the county has ruled on a difference about that settlement. Such differences
+/// are stored under the hub's date.
 async fn settled_on_other_days(tx: &mut Tx, compared: &[Compared]) -> Result<BTreeMap<String, bool>, Error> {
     let keys = compared.iter().filter(|(line, ..)| line.result == Outcome::SiteOnly).map(|(line, ..)| line.idem_key.as_str());
     let keys: Vec<&str> = keys.collect();
@@ -200,9 +201,11 @@ fn same_status(hub: &str, site: &str) -> bool {
     hub == site || site == "SETTLED" && matches!(hub, "RECONCILED" | "CLEARED")
 }
 
-/// Compares one settlement as the hub and the institution (`site`) have it, amounts first. `decided` holds the amount
-/// differences that were already ruled on. Such a difference must not hide that the institution has reversed a settlement that
-/// would be paid.
+/// Compares the hub's and the institution's (`site`) record of one settlement. Returns the result with both aid amounts in fen.
+/// A different amount is reported in preference to a different status.
+///
+/// The exception is a settlement that only the institution has reversed and whose amount difference was already ruled on
+/// (`decided`). It is reported as a status difference, because it would otherwise be paid.
 fn compare(idem_key: String, hub: Side, site: Side, decided: &BTreeMap<String, (i64, i64)>) -> Compared {
     let result = match (&hub, &site) {
         (Some(_), None) => Outcome::HubOnly,

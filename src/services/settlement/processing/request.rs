@@ -135,8 +135,9 @@ impl SettlementRequest {
         hash.hex(&parts.to_string())
     }
 
-    /// Returns the hash that a retry shares with its original settlement: the request's `content` hash, combined with the
-    /// bill's date if that differs from the visit's. Next month's prescription may have the same number and amounts.
+    /// Returns the hash by which a retry of this settlement request is recognized. It is the request's `content` hash, combined
+    /// with the bill's date if that differs from the visit's date. The date is needed because next month's prescription may
+    /// have the same visit number and amounts.
     pub(super) fn fingerprint(&self, content: &str, hash: &KeyedHash) -> String {
         self.other_day.map_or_else(|| content.to_owned(), |day| hash.hex(&format!("{content}/{day}")))
     }

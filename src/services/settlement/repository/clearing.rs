@@ -70,7 +70,7 @@ fn open_amounts(row: &Row) -> OpenAmounts {
     OpenAmounts { clearing_no: row.text(0), institution: row.text(1), county: row.text(2), sums }
 }
 
-/// Returns a month as `yyyy-mm` for `$1`, and as `yyyymm` for `$2`.
+/// Converts a `yyyy-mm` month into two SQL parameters: `yyyy-mm` for `$1` and `yyyymm` for `$2`.
 fn month_args(month: &str) -> [Arg; 2] {
     [month.into(), month.replace('-', "").into()]
 }
@@ -121,7 +121,7 @@ pub(crate) async fn lock_month(tx: &mut Tx, month: &str) -> Result<(), Error> {
 }
 
 /// Assigns the losses (aid that pharmacies granted offline beyond the policy) up to the end of `month` to that month's unissued
-/// payment statements. A loss waits while its sale's settlement is in no statement.
+/// payment statements. A loss is skipped until the settlement of its sale is in a statement.
 pub(crate) async fn assign_losses(tx: &mut Tx, month: &str) -> Result<(), Error> {
     let ready = format!("loss > 0 AND clearing_no = '' AND substr(sold_on, 1, 7) <= $1 AND NOT EXISTS ({OPEN_LINE})");
     tx.execute(&assign_sql("aid_sale", &ready), &month_args(month)).await?;
@@ -364,9 +364,9 @@ pub(crate) async fn void_loss(tx: &mut Tx, settle_no: &str) -> Result<(), Error>
     Ok(())
 }
 
-/// Refunds to the county the loss (aid granted offline beyond the policy) on the sale of this settlement, if the loss is
-/// already in a monthly statement. The refund is a row of its own for the next statement, dated `on`, under a name that no real
-/// terminal can have.
+/// Refunds to the county the loss (aid granted offline beyond the policy) on the sale with this `settle_no`, if the loss is
+/// already in a monthly statement. Inserts a refund row, dated `on`, for the next statement. Its terminal name is
+/// `<terminal>-R`, which no real terminal can have.
 pub(crate) async fn return_loss(tx: &mut Tx, person: &str, settle_no: &str, on: &str) -> Result<(), Error> {
     let sql = "INSERT INTO aid_sale (institution, till, seq, request_hash, person, county, state, reason, settle_no, aid, loss, \
                late, sold_on, sold_at, at, clearing_no, after_gap) \

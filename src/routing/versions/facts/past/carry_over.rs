@@ -50,7 +50,8 @@ pub fn former_accounts(allowance: &mut Value) -> Vec<[String; 2]> {
     take_out(allowance, ACCOUNTS)
 }
 
-/// Returns all contract terms of an institution, with the current one last.
+/// Returns an institution's contract periods as `[first day, last day]`, with the current one last. An open-ended period has an
+/// empty last day.
 pub fn terms(institution: &Value) -> Vec<ContractTerm> {
     let mut terms: Vec<ContractTerm> = serde_json::from_value(institution[TERMS].clone()).unwrap_or_default();
     let present = ["contract_from", "contract_to"].map(|field| text(institution, field).to_owned());
@@ -67,8 +68,9 @@ pub fn without_history(mut body: Value) -> Value {
     body
 }
 
-/// Copies the history of an assistance case from its `previous` version into the fields `new` of the next version. A case
-/// without a start date keeps the day of its first record, and a new application keeps the ended cases.
+/// Copies the history of an assistance case from its `previous` version into `new`, the fields of the next version. For
+/// example, a case without a start date keeps the day on which it was first seen. If `new` is a new application, the ended
+/// cases are kept in its `earlier_cases`.
 fn case(previous: &FactVersion, fact: &Fact, new: &mut Value) {
     if previous.is_deleted {
         return;
@@ -111,8 +113,11 @@ fn is_over(case: &Value) -> bool {
     matches!(text(case, "status"), "SUSPENDED" | "TERMINATED")
 }
 
-/// Returns whether an assistance case that is `TERMINATED` in version `new`, dated `day`, was really refused, for sources that
-/// have no refused state. A late closure does not count, because the case may have been granted unobserved or reviewed twice.
+/// Returns whether an assistance case that `new` reports as `TERMINATED` on `day` was in fact a refused application. Some
+/// sources have no refused state.
+///
+/// The case must show no grant, and must have ended within `DAYS_TO_DECIDE` days of the application. A case that ended later
+/// may have been granted unobserved or reviewed twice.
 fn was_refused(old: &Value, new: &Value, day: &str) -> bool {
     let has_granted_step = new["history"].as_array().into_iter().flatten().any(|step| is_granted(text(step, "step")));
     if new["status"] != "TERMINATED"
@@ -127,8 +132,9 @@ fn was_refused(old: &Value, new: &Value, day: &str) -> bool {
     old[GRANTED] == false || !is_over(old) && !is_granted(text(old, "status")) && days.is_some_and(|days| days <= DAYS_TO_DECIDE)
 }
 
-/// Returns the day of the first version that suspended or terminated a granted assistance case, or `None` unless `new` is such
-/// a stopped case. `day` is the date of `new`. A source without an application date gives the date of the last change.
+/// Returns the day on which a granted assistance case stopped giving aid. That is `day`, the date of `new`, if `old` was still
+/// granted, and otherwise the day stored in `old`, if any. Returns `None` unless `new` is suspended or terminated. For a source
+/// without an application date, this is the date of the last change.
 fn gave_until<'a>(old: &'a Value, new: &Value, day: &'a str) -> Option<&'a str> {
     if is_granted(text(old, "status")) { Some(day) } else { old[GAVE_UNTIL].as_str() }.filter(|_| is_over(new))
 }
@@ -144,8 +150,10 @@ fn cared_from<'a>(old: &'a Value, fact: &'a Fact) -> Option<&'a str> {
     if text(old, "self_care") == "1" { Some(&fact.day) } else { old[CARED_FROM].as_str() }
 }
 
-/// Returns whether the next version of an ended case says that it was never granted, or only corrects its application date. A
-/// new application may predate the end, which is only the day of the row's last change.
+/// Returns whether `next` corrects the `ended` assistance case instead of being a new application. A correction is rejected,
+/// not accepted or withdrawn with the same application date, or terminated with an application date before any recorded end.
+///
+/// An open case is never a correction. The recorded end is only the row's last change, so a new application may predate it.
 fn is_corrected(ended: &Value, next: &Value) -> bool {
     match text(next, "status") {
         "REJECTED" | "NOT_ACCEPTED" | "WITHDRAWN" => ended["apply_date"] == next["apply_date"],
@@ -154,8 +162,9 @@ fn is_corrected(ended: &Value, next: &Value) -> bool {
     }
 }
 
-/// Returns whether a new application follows a suspended case. The application ends that case without waiting for it to be
-/// closed.
+/// Returns whether `new` is a new application after the suspended assistance case `old`. It must have a later application date,
+/// not before the suspension, and be neither suspended nor terminated. Such an application ends the old case without waiting
+/// for it to be closed.
 fn is_reapplication(old: &Value, new: &Value) -> bool {
     let applied = text(new, "apply_date");
     let is_later = text(old, "apply_date") < applied && last_changed(old).is_some_and(|suspended| suspended <= applied);
@@ -187,7 +196,8 @@ fn allowance(previous: &FactVersion, fact: &Fact, new: &mut Value) {
 }
 
 /// Copies an institution's earlier contract periods from its `previous` version into the fields `new`, because December's bills
-/// arrive in January. A version that starts within a period corrects it, and a deleted contract leaves no history.
+/// arrive in January. A period that overlaps the start of the new contract counts as corrected and is dropped. Nothing is
+/// copied if `previous` was deleted.
 fn contract(previous: &FactVersion, fact: &Fact, new: &mut Value) {
     if previous.is_deleted {
         return;

@@ -99,9 +99,9 @@ impl InstitutionApi {
         Ok(clearing::claim_sales(tx, till.key(), &till.contract.county, received_at, &new).await?)
     }
 
-    /// Loads, by hash of the buyer's ID number, this pharmacy's other offline sales to the buyers in `new_sales` that the hub
-    /// received after the earliest new sale was made. Reversed sales are excluded, because they cost nothing and may be made
-    /// again.
+    /// Loads this pharmacy's other offline sales to the buyers in `new_sales`, keyed by the hash of the buyer's ID number. Only
+    /// sales that reached the hub after the earliest new sale was made are included. Reversed sales are excluded, because they
+    /// cost nothing and may be made again.
     async fn unsynced_sales(
         &self,
         tx: &mut Tx,

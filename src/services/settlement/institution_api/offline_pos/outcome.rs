@@ -35,9 +35,11 @@ pub(super) struct SaleOutcome {
 }
 
 impl InstitutionApi {
-    /// Splits the aid that a pharmacy granted in an offline sale into the amount that the policy allows and the county's loss.
-    /// `person` is the hash of the buyer's ID number, and `used` the buyer's total annual aid and deductible so far. `year` is
-    /// that ID number's usage row, and is updated.
+    /// Settles one offline pharmacy sale in memory. Granted aid that the policy allows becomes a settlement, and the rest is a
+    /// loss that the county bears.
+    ///
+    /// `person` is the hash of the buyer's ID number. `used` is the buyer's aid and deductible so far this year. This sale's
+    /// amounts are added to `year`, that ID number's usage row.
     pub(super) fn settle_sale(
         &self,
         till: &OfflineTerminal<'_>,

@@ -53,8 +53,8 @@ impl OfflineSale {
         Ok(Self { content: sale.hashed(&sale.amounts, hash), ..sale })
     }
 
-    /// Returns whether the `stored` content hash of an earlier upload matches this sale. The hash distinguishes an omitted
-    /// amount (`0`) from `0.00`, so all combinations are tried.
+    /// Returns whether the `stored` content hash of an earlier upload matches this sale. An omitted amount (`0`) and `0.00`
+    /// hash differently, so both spellings are tried for each optional amount that is zero.
     pub(super) fn matches_hash(&self, stored: &str, hash: &KeyedHash) -> bool {
         let spelled = |stated: u32| {
             let mut amounts = self.amounts.clone();

@@ -11,8 +11,9 @@ pub(super) struct SyncedSale {
     pub is_own: bool,
 }
 
-/// Returns the peak amount of aid, in fen, from a buyer's other offline sales (`synced`) that the hub did not yet know of, for
-/// a sale made at `sold_at` and received at `now`.
+/// Returns the highest total aid, in fen, of a buyer's other offline sales (`synced`) that were made but not yet uploaded at
+/// the same time. Counts the sales that were awaiting upload at `sold_at`, the time of the sale being checked, which the hub
+/// received at `now`.
 ///
 /// Later sales from the same terminal count too, because batches may arrive in any order. A terminal's clock may be ahead, so
 /// sale times are capped at the time of receipt.

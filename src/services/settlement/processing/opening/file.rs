@@ -58,7 +58,8 @@ impl Balances {
         faults.into_iter().map(|fault| fault.in_file(name)).collect()
     }
 
-    /// Iterates over the ID number, service and amounts of each balance.
+    /// Iterates over the opening balances (usage before the hub took over) as resident ID number, medical service, and the aid
+    /// and deductible already used.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &str, YearUsage)> {
         self.rows.iter().map(|((number, service), balance)| (number.as_str(), service.as_str(), balance.used))
     }
@@ -116,7 +117,8 @@ impl Balances {
     }
 }
 
-/// Returns the header and the non-blank rows below it with their line numbers, or `None` if this separator yields no header.
+/// Splits CSV `text` into its header and the non-blank rows below it, each with its line number. The header is the first row
+/// with an ID number column, after at most `MAX_TITLE_ROWS` title rows. Returns `None` if this `separator` yields no such row.
 fn split_header(text: &str, separator: u8) -> Option<(StringRecord, impl Iterator<Item = (u64, StringRecord)>)> {
     let mut builder = csv::ReaderBuilder::new();
     builder.delimiter(separator).has_headers(false).flexible(true).trim(csv::Trim::All);
