@@ -107,8 +107,8 @@ fn numbered(rules: &Rules, raw: &RawRecord, id: u64) -> Record {
     Record { id, ..Record::of(rules, &raw.texts) }
 }
 
-/// Adds generated records to an in-memory person index until it reaches each of `sizes` in ascending order, and measures CPU
-/// time per record at each size. `on_progress` receives each size reached.
+/// Measures how the CPU time to match one record to a person changes as the in-memory person index grows. Adds generated
+/// records, and takes a measurement whenever their total reaches one of `sizes`. `on_progress` receives each size reached.
 ///
 /// # Errors
 /// The rules and the model are incompatible.

@@ -46,7 +46,8 @@ impl Meter {
         Self { started: Instant::now(), cpu: cpu_time(), parts: Vec::new() }
     }
 
-    /// Takes the total number of records processed so far, and ends a throughput sample for each further [`PART`] records.
+    /// Notes the elapsed time whenever `records`, the total processed so far, reaches another multiple of [`PART`]. Each of
+    /// those intervals is one throughput sample.
     pub fn reached(&mut self, records: u64) {
         while records >= PART * (self.parts.len() as u64 + 1) {
             self.parts.push(self.started.elapsed());

@@ -55,7 +55,8 @@ fn failed(error: &dyn std::fmt::Display) -> Fault {
     Fault::new(UNREADABLE, format!("the benchmark failed: {error}"))
 }
 
-/// Sets up the folders, partner files and simulated banks for one benchmark run.
+/// Prepares the partner benchmark: creates its data folders and partner files under `folder`, starts the simulated banks, and
+/// points `config` at them.
 ///
 /// # Errors
 /// The folder cannot be written, or a bank cannot listen.

@@ -133,7 +133,8 @@ pub(super) fn start_with(
     Ok(BenchPipeline { tasks, cancel, delivered })
 }
 
-/// Returns the number of records that reconciliation counts as delivered, which is the pipeline's last step.
+/// Returns how many records have passed through the whole pipeline, from the `delivered` totals of reconciliation. Returns 0 if
+/// the query fails.
 pub(super) async fn delivered_count(hub: &Hub) -> u64 {
     books(&hub.store, None, 0).await.unwrap_or_default().iter().map(|line| line.delivered.unsigned_abs()).sum()
 }
@@ -162,7 +163,7 @@ impl Target for Sink {
         }
     }
 
-    /// Returns the same batch size as the data lake target, which receives every record.
+    /// Returns 4096, the batch size of the data lake target, which also receives every record.
     fn batch_size(&self) -> usize {
         4096
     }

@@ -15,7 +15,8 @@ use bus::{
 const BATCH: usize = 512;
 const WAIT: Duration = Duration::from_millis(200);
 
-/// Relays `records` copies of the payload through `records.<n>` and `deliver.<subscription>`, and measures the throughput.
+/// Measures the throughput of the message bus alone. Publishes `records` copies of `payload` to the `records.<n>` queues,
+/// forwards them to the queue `deliver.<subscription>`, and consumes them there.
 pub async fn run(
     bus: Arc<dyn Bus>,
     partitions: u16,

@@ -55,8 +55,8 @@ impl SkewScenario {
         }
     }
 
-    /// Returns the scenario with unskewed data that serves as the baseline for this scenario. An unskewed scenario returns
-    /// itself.
+    /// Returns the baseline to compare this benchmark scenario with: `Payments` for the three payment scenarios, and `Families`
+    /// for the three family scenarios. The baselines have evenly distributed data.
     pub fn ordinary(self) -> Self {
         match self {
             Self::Payments | Self::OnePerson | Self::OneAccount => Self::Payments,
@@ -70,8 +70,8 @@ impl SkewScenario {
         if self.ordinary() == Self::Families { 2 } else { 1 }
     }
 
-    /// Returns how many source rows to generate, at least one: a fifth of `records` for the single-person and family scenarios,
-    /// and `records` for the others.
+    /// Returns how many source rows to generate for this scenario: `records` for `Payments` and `OneAccount`, and a fifth of
+    /// `records` for the others. The result is at least one.
     pub fn share(self, records: u64) -> u64 {
         let share = if matches!(self, Self::Payments | Self::OneAccount) { 1 } else { 5 };
         (records / share).max(1)

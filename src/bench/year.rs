@@ -121,8 +121,8 @@ async fn measure_storage(store: &Store, lake_bytes: i64, month: u64, records: u6
     Ok(Month { month, records, store_bytes: bytes("store"), archive_bytes: bytes("archive"), lake_bytes, ledger_rows, receipts })
 }
 
-/// Returns how many history steps `civilhub trace` finds for the oldest record in the audit log archive, which is a year old.
-/// Returns 0 if the archive is empty.
+/// Runs the `civilhub trace` lookup on the oldest record in the audit log archive, and returns the number of steps found in
+/// that record's history. In this benchmark the record is a year old. Returns 0 if the archive is empty.
 async fn trace_oldest_record(store: &Store) -> Result<usize, Error> {
     let parts = archive::parts(store).await?;
     let Some(part) = parts.iter().min_by_key(|part| part.since) else { return Ok(0) };

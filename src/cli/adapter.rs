@@ -93,8 +93,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
 }
 
-/// Checks that an adapter with this name exists, even if it is invalid. A path is rejected, because running processes match
-/// control requests by name.
+/// Fails unless `dir` contains an adapter named `system`. The adapter's files need not be valid. A path is not accepted as
+/// `system`, because running processes match control requests, such as a pause, by name.
 pub(super) fn ensure_exists(dir: &Path, system: &str) -> anyhow::Result<()> {
     if !system.contains('/') && spec::is_adapter(&dir.join(system)) {
         Ok(())

@@ -22,8 +22,8 @@ pub(super) struct DataAccess<'a> {
     pub(super) reason: &'a str,
 }
 
-/// Writes an audit log entry for each subject of `access`, stating that the current user views its unmasked data, in the same
-/// hash chain and format as the console. Callers must show nothing unless this succeeds.
+/// Logs that the current OS user views unmasked personal data, with one audit log entry per ID in `access.subjects`. The
+/// entries use the same hash chain and format as the console's. Callers must show nothing unless this succeeds.
 pub(super) async fn record_access(store: &Store, keys: &Keys, access: &DataAccess<'_>) -> Result<(), Fault> {
     let body = json!({ "what": access.kind, "by": user(), "role": "command", "reason": redact_numbers(access.reason) });
     let entry = |subject: &&str| Entry {

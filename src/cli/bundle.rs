@@ -181,7 +181,8 @@ fn read_tail(path: &Path) -> std::io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Keeps only the ASCII log lines that mention `civilhub`, to exclude text from external sources.
+/// Filters the last `LOG_BYTES` of a log for the support bundle. Keeps only the lines that are entirely ASCII and contain
+/// `civilhub`, to exclude text from external sources.
 fn log(bytes: &[u8]) -> String {
     let tail = &bytes[bytes.len().saturating_sub(LOG_BYTES)..];
     let text = String::from_utf8_lossy(tail).into_owned();

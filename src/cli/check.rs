@@ -24,8 +24,8 @@ use supervision::rule;
 const RESERVED_SYSTEMS: [&str; 7] =
     [BACKFILL, identity::stewardship::SYSTEM, community::SYSTEM, "console", "exchange", "settlement", "supervise"];
 
-/// Returns a warning if an adapter has the name of a hub component. It is not an error, because an adapter that has already
-/// delivered records cannot simply be renamed.
+/// Returns a warning if the adapter name `slug` is one that the hub uses for its own records, such as `console` or
+/// `settlement`. It is not an error, because an adapter that has already delivered records cannot simply be renamed.
 pub(super) fn reserved_name_warning(slug: &str) -> Option<String> {
     RESERVED_SYSTEMS.contains(&slug).then(|| {
         format!(
@@ -110,7 +110,8 @@ fn with_partner_file(fault: Fault, slug: &str) -> Fault {
     if fault.place.file.is_some() { fault } else { fault.in_file(format!("{slug}.toml")) }
 }
 
-/// Collects warnings, such as expiring agreements, partners that would receive nothing, and record keys that reveal a person.
+/// Returns the warnings that `civilhub check` prints about the adapters, schemas and partner files. Examples are expiring
+/// sharing agreements, partners that would receive nothing, and record keys that reveal a person.
 fn warnings(definitions: &HubDefinitions) -> Vec<String> {
     let (today, partners) = (clock::today(), definitions.agreements.partners());
     let keys = definitions

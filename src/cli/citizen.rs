@@ -75,7 +75,8 @@ fn golden(citizen: &CitizenReport) -> comfy_table::Table {
     output::table(["field", "value", "by", "heard"], rows)
 }
 
-/// Formats source records as a table with one row per record.
+/// Formats the source system records that are linked to a person as a table. Each row shows a record's origin, its field
+/// values, and the evidence for the link.
 pub(super) fn records(records: &[Record]) -> comfy_table::Table {
     let row = |record: &Record| {
         let values = record.says.iter().map(|(field, value)| format!("{field} {value}")).collect::<Vec<_>>().join("\n");

@@ -165,8 +165,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
 }
 
-/// Parses the corrected field value that a dispute proposes as JSON, falling back to a string. A number also stays a string if
-/// parsing would change it, or if it has more digits than JSON parsers preserve.
+/// Parses `text`, the corrected field value that a dispute proposes. Valid JSON gives that JSON value, and other text gives a
+/// string. A number stays a string if parsing would change it, or if it is longer than 15 characters, which JSON parsers may
+/// not preserve.
 fn value(text: String) -> Value {
     match serde_json::from_str::<Value>(&text) {
         Ok(Value::Number(number)) if text.trim().len() > 15 || number.to_string() != text.trim() => Value::String(text),
@@ -175,8 +176,9 @@ fn value(text: String) -> Value {
     }
 }
 
-/// Returns the dispute target with the digit grouping removed from its record key, or `None` if it has no such key. `civilhub
-/// trace` and the audit log show long numbers in groups, and users copy keys from there.
+/// Returns a copy of the disputed record `target` without the spaces that group digits in its key: `1234 5678 9012 3456`
+/// becomes `1234567890123456`. Returns `None` if the target has no key grouped that way. `civilhub trace` and the audit log
+/// show long numbers in groups, and users copy keys from there.
 fn ungrouped(target: &DisputeTarget) -> Option<DisputeTarget> {
     let DisputeTarget::Record { source, dataschema, subject, event } = target else { return None };
     let plain = without_groups(subject);

@@ -108,8 +108,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Writes the finished key rotation to the audit log, then writes the key file to `out` without the old keys. The command can
-/// be rerun until the file is written, so the entry cannot be lost. A rerun recognises its entry by the public key.
+/// Finishes a rotation of the hub's keys: logs it in the audit log, then writes the key file to `out` without the old keys. The
+/// command can be rerun until the file is written, so the log entry cannot be lost. A rerun finds its entry by the new public
+/// key and adds no second entry.
 async fn retire_old_keys(store: &Store, keys: &Keys, out: &Path) -> Result<(), Fault> {
     let failed = |error: db::Error| error.fault();
     let key = hex::encode(keys.ledger.verifying_key().as_bytes());

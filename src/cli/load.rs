@@ -54,8 +54,9 @@ struct Decision {
 }
 
 impl Decision {
-    /// Returns the one entry of `loads` that the arguments select. These are full loads (complete snapshots of a source) whose
-    /// deletions await approval. Fails if none or several match, so that nobody approves deletions that they have not reviewed.
+    /// Returns the entry of `loads` with the ID given on the command line, narrowed by `--system` and `--object` if present.
+    /// Each entry is a complete snapshot of a source whose deletions await approval. Fails if none or several match, so that
+    /// nobody approves deletions that they have not reviewed.
     fn select_load<'a>(&self, loads: &'a [held_loads::Summary]) -> Result<&'a held_loads::Summary, Fault> {
         let matches = |given: Option<&str>, actual: &str| given.is_none_or(|given| given == actual);
         let selected: Vec<&held_loads::Summary> = loads

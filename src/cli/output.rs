@@ -158,8 +158,9 @@ pub(crate) fn report(faults: &[Fault]) {
     }
 }
 
-/// Prints `fault` as a warning, for a list that is empty because the requested name is unknown. This is not a failure: a script
-/// may be waiting for something that does not exist yet, or its definition file may be on another machine.
+/// Prints `fault` as a warning on standard error. List commands call this when a name that the user filtered by is unknown.
+/// That is not a failure: a script may be waiting for something that does not exist yet, or its definition file may be on
+/// another machine.
 pub(crate) fn warn_unknown(fault: &impl fmt::Display) {
     print_stderr(format_args!("warning {fault}"));
 }

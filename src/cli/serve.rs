@@ -104,8 +104,8 @@ fn log_reload(watcher: &ReloadWatcher) {
     }
 }
 
-/// Logs ineffective settings, and resources that partners or adapters wrongly share, for operators who run neither `check`
-/// nor `doctor`.
+/// Logs a warning for each setting that has no effect, and for each resource that two partners or adapters share although it
+/// must be exclusive. This reaches operators who run neither `civilhub check` nor `civilhub doctor`.
 fn warn_of_settings(hub: &Hub) {
     for fault in doctor::ineffective_settings(&hub.config, &hub.adapters, hub.agreements.partners()) {
         tracing::warn!(code = %fault.code, reason = %fault, "a setting has no effect");

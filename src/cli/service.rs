@@ -141,8 +141,8 @@ fn known_state(text: &str) -> Result<String, String> {
     found.map(|state| (*state).to_owned()).ok_or_else(|| format!("not one of {}", known.join(", ")))
 }
 
-/// Returns the slugs of the partners that have a partner file, or `None` if the partners folder is unavailable. `service
-/// list --stranded` shows service requests without an assigned partner in either case.
+/// Returns the slugs of the partners that have a partner file, or `None` if the partners folder is missing or unreadable. Even
+/// with `None`, `service list --stranded` still shows the service requests that are assigned to no partner.
 fn partners_with_files(config: &Config) -> Option<Vec<String>> {
     // The empty placeholder for a missing folder does not show which partner files the hub has.
     if assets::has_no_partners(config) {
@@ -151,8 +151,8 @@ fn partners_with_files(config: &Config) -> Option<Vec<String>> {
     Agreements::slugs_in(&config.paths.partners).inspect_err(|fault| output::print_stderr(format_args!("warning {fault}"))).ok()
 }
 
-/// Returns `slugs` without the departments and community service platforms that have no `service-request` agreement in force.
-/// Returns `slugs` unchanged if the partner files cannot be loaded.
+/// Removes from `slugs` the partners that handle citizens' service requests (departments and community service platforms) but
+/// have no `service-request` agreement in force today. Returns `slugs` unchanged if the partner files cannot be loaded.
 fn in_force(config: &Config, keys: &Keys, mut slugs: Vec<String>) -> Vec<String> {
     let agreements = runtime::registry(config)
         .ok()

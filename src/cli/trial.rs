@@ -15,8 +15,8 @@ const REAL_HUB: Code = Code::new(1045);
 /// The lock file that every demo leaves in its data folder.
 pub(super) const DEMO_LOCK: &str = "demo.lock";
 
-/// Loads the configuration for a demo or sandbox, with `folder` as the default data folder. Fails if it would use a real
-/// hub's resources.
+/// Loads the configuration for a demo or sandbox, with `folder` as the default data folder. Fails if it would use the database,
+/// bus, lake, archive, inbox or keys of a real hub that has run, or overwrite a hub's partner files.
 pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Config> {
     let mut config = global.config()?;
     if global.data.is_none() && config.hub.data == Path::new("data") {
@@ -54,7 +54,7 @@ pub(super) async fn config(global: &Global, folder: &str) -> anyhow::Result<Conf
 }
 
 /// Loads the configuration for a demo or sandbox like [`config`], but also fails if its source or partner endpoints belong to a
-/// real hub. Intended for those that connect to every endpoint in their files and variables.
+/// real hub. Use it for a demo or sandbox that connects to every endpoint in its files and variables.
 pub(super) async fn config_with_partners(global: &Global, folder: &str) -> anyhow::Result<Config> {
     let mut config = Box::pin(config(global, folder)).await?;
     Box::pin(no_real_addresses(global, &config)).await?;
@@ -62,9 +62,9 @@ pub(super) async fn config_with_partners(global: &Global, folder: &str) -> anyho
     Ok(config)
 }
 
-/// Switches a demo or sandbox to the built-in example files if it has no partner files, or if its partners or adapters are the
-/// machine-wide ones under `machine`. Even an empty configuration finds the machine-wide files, and cannot tell whether a real
-/// hub uses them.
+/// Points a demo's or sandbox's `config` at the built-in example files if it has no partner files. Also replaces partners or
+/// adapters that come from `machine`, the system-wide configuration folder. Even an empty configuration finds those files, and
+/// a real hub may be using them.
 fn choose_files(config: &mut Config, machine: &Path) -> Result<(), Fault> {
     if is_same(&config.paths.partners, &machine.join("partners")) {
         config.paths.partners = assets::examples()?;
@@ -129,8 +129,8 @@ fn has_partners(folder: &Path) -> bool {
     files::text_file::tomls(folder).is_ok_and(|files| !files.is_empty())
 }
 
-/// Returns whether a real hub, rather than a demo or sandbox, has run on the configured database. A database belongs to a demo
-/// or sandbox if it is in its data folder or matches the keys stored there.
+/// Returns whether a real hub, rather than a demo or sandbox, has run on the configured database. The database is a demo's or
+/// sandbox's if one of them has used the data folder, and that folder holds either the database or a key file that matches it.
 async fn has_real_hub_run(config: &Config) -> Result<bool, db::Error> {
     let is_marked = was_used_by_trial(&config.hub.data);
     if (is_marked && config.store.url.is_empty()) || !doctor::has_run(&config.store_url()).await? {
@@ -149,8 +149,8 @@ async fn keys_match(config: &Config) -> bool {
     matches
 }
 
-/// Points `config` at a sandbox's own partner files when a command targets the sandbox's database, overriding the configured
-/// partners. This applies only with `--data`, because the configured data folder belongs to the real hub, even if a sandbox
+/// Points `config` at the partner files in the data folder, if `--data` names a sandbox's folder and no database URL is
+/// configured. Without `--data` nothing changes, because the configured data folder belongs to the real hub, even if a sandbox
 /// once ran there.
 pub(super) fn follow_sandbox(global: &Global, config: &mut Config) {
     let sandbox_partners = config.hub.data.join("partners");
@@ -164,8 +164,8 @@ pub(super) fn follow_sandbox(global: &Global, config: &mut Config) {
     }
 }
 
-/// Whether `--data` points a command at the folder of a demo or a sandbox. The folder must hold the keys too, and the caller checks
-/// that they fit the database, so the settings cannot lead to the database of a real hub.
+/// Returns whether `--data` names a folder that a demo or sandbox has used and that contains the configured key file. The
+/// caller checks that those keys match the database, so the settings cannot lead to the database of a real hub.
 pub(super) fn is_trial_folder(global: &Global, config: &Config) -> bool {
     global.data.is_some() && was_used_by_trial(&config.hub.data) && config.key_file().starts_with(&config.hub.data)
 }

@@ -41,9 +41,9 @@ pub fn partners(from: &Path, data: &Path, stub: SocketAddr) -> std::io::Result<P
     Ok(to)
 }
 
-/// Returns the text of a partner file rewritten for the demo. If `stub` is given, the partner's webhook points to that address.
-/// Rate and capacity limits are lifted for that partner and for mailboxes, because a whole province's records would otherwise
-/// wait for hours.
+/// Rewrites the text of a partner file for the demo. If `stub` is given, the webhook URL is pointed at that address. If `stub`
+/// is given or the partner uses a mailbox, its rate and capacity limits are lifted, because a whole province's records would
+/// otherwise wait for hours. Other files are returned unchanged.
 fn for_the_demo(file: &str, stub: Option<SocketAddr>) -> String {
     let is_mailbox =
         |line: &str| line.split_once('=').is_some_and(|(key, value)| (key.trim(), value.trim()) == ("kind", "\"mailbox\""));

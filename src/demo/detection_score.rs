@@ -110,9 +110,9 @@ impl PlantedErrors {
         }
     }
 
-    /// Returns the index of the planted error whose row key appears in a dead letter's `body`, preferring an error that is not
-    /// matched yet. If the body is a raw source row, only errors planted in the source object (table or file pattern) `object`
-    /// count.
+    /// Finds the error, among those that the demo's simulator planted, whose row key appears in a dead letter's `body`. Returns
+    /// its index, preferring an error not yet matched to a dead letter. If the body is a raw source row, only errors planted in
+    /// `object` (a source table or file pattern) count.
     fn by_body(&self, object: &str, body: &Value) -> Option<usize> {
         let record = body.pointer("/data/record");
         let candidates: Vec<usize> = keys(record.unwrap_or(body))

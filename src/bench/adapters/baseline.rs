@@ -13,7 +13,8 @@ use serde_json::Value;
 
 use super::{RowCount, not_measured};
 
-/// Reads every row as a byte record with the `csv` crate.
+/// Reads a CSV file with the `csv` crate alone, as a speed baseline, and returns the number of rows. The header and the `EOF`
+/// trailer are not counted.
 pub fn csv(bytes: &[u8]) -> RowCount {
     let mut rows = 0;
     // Allow varying lengths, because the trailer line has different fields from the rows.
@@ -25,7 +26,8 @@ pub fn csv(bytes: &[u8]) -> RowCount {
     Ok(rows)
 }
 
-/// Slices each fixed-width line into strings at the given byte ranges, without any library.
+/// Reads a fixed-width file without a parsing library, as a speed baseline, and returns the number of detail lines (those that
+/// start with `D`). Each is decoded from GB18030 into one string per byte range in `fields`.
 pub fn fixed(bytes: &[u8], fields: &[(usize, usize)]) -> RowCount {
     let mut rows = 0;
     for line in bytes.split(|byte| *byte == b'\n').filter(|line| line.starts_with(b"D")) {
@@ -39,7 +41,7 @@ pub fn fixed(bytes: &[u8], fields: &[(usize, usize)]) -> RowCount {
     Ok(rows)
 }
 
-/// Reads every row as a record with the `dbase` crate.
+/// Reads a dBase table with the `dbase` crate alone, as a speed baseline, and returns the number of rows.
 pub fn dbf(bytes: &[u8]) -> RowCount {
     let failed = |_| not_measured("the dbase crate failed");
     let mut reader =
@@ -52,7 +54,8 @@ pub fn dbf(bytes: &[u8]) -> RowCount {
     Ok(rows)
 }
 
-/// Reads every table in an archive with the `zip` and `dbase` crates.
+/// Reads every `.DBF` table in a ZIP archive with the `zip` and `dbase` crates alone, as a speed baseline, and returns the
+/// total number of rows.
 pub fn zip(bytes: &[u8]) -> RowCount {
     let failed = |_| not_measured("the zip crate failed");
     let mut archive = zip::ZipArchive::new(Cursor::new(bytes)).map_err(failed)?;
@@ -67,7 +70,8 @@ pub fn zip(bytes: &[u8]) -> RowCount {
     Ok(rows)
 }
 
-/// Reads a table with its memo columns treated as plain text, because the `dbase` crate would look for a memo file on disk.
+/// Reads a dBase table and returns the number of rows. Its memo columns are treated as plain text, because the `dbase` crate
+/// would look for a memo file on disk.
 fn dbf_without_memos(bytes: &[u8]) -> RowCount {
     let mut bytes = bytes.to_vec();
     for descriptor in
@@ -80,7 +84,8 @@ fn dbf_without_memos(bytes: &[u8]) -> RowCount {
     dbf(&bytes)
 }
 
-/// Reads all cells of a sheet with `calamine`, skipping the first `skip_rows` rows.
+/// Reads all cells of an Excel sheet with `calamine` alone, as a speed baseline. Returns the number of rows after the first
+/// `skip_rows`.
 pub fn xlsx(bytes: &[u8], sheet: &str, skip_rows: usize) -> RowCount {
     let failed = |_| not_measured("calamine failed");
     let mut workbook = calamine::Xlsx::new(Cursor::new(bytes)).map_err(failed)?;
@@ -129,7 +134,7 @@ pub fn json(bytes: &[u8], items: &str) -> RowCount {
     Ok(rows as u64)
 }
 
-/// Parses each line as JSON with `serde_json`.
+/// Parses each non-empty line with `serde_json` alone, as a speed baseline, and returns the number of lines parsed.
 pub fn ndjson(bytes: &[u8]) -> RowCount {
     let mut rows = 0;
     for line in bytes.split(|byte| *byte == b'\n').filter(|line| !line.is_empty()) {

@@ -25,7 +25,8 @@ fn repeat_count(count: usize, rows: u64) -> Result<u64, Fault> {
     rows.checked_div(count).map(|times| times.max(1)).ok_or_else(|| not_measured("a sample has no rows"))
 }
 
-/// Generates a CSV file with a header and the trailer `EOF,<count>,<MD5>`.
+/// Generates a CSV file of about `rows` rows by repeating the data lines of the CSV file `sample`. It has the sample's header
+/// and the trailer `EOF,<count>,<MD5>`.
 pub fn csv(sample: &[u8], rows: u64) -> Result<File, Fault> {
     let lines = lines(sample);
     let [header, data @ .., _] = lines.as_slice() else { return Err(not_measured("a sample has no rows")) };
@@ -129,7 +130,8 @@ pub fn xml(sample: &[u8], row: &str, rows: u64) -> Result<File, Fault> {
     Ok((bytes, times * count as u64))
 }
 
-/// Generates SOAP response pages with a hundred rows each.
+/// Generates SOAP responses for `operation` by repeating the `<row>` elements of `sample`. They hold `rows` rows in total, up
+/// to a hundred per response.
 pub fn soap(sample: &[u8], operation: &str, rows: u64) -> Result<Vec<File>, Fault> {
     let text = std::str::from_utf8(sample).map_err(|_| not_measured("a sample is not UTF-8"))?;
     let records: Vec<String> = text
@@ -149,7 +151,8 @@ pub fn soap(sample: &[u8], operation: &str, rows: u64) -> Result<Vec<File>, Faul
     Ok((0..pages).map(page).collect())
 }
 
-/// Generates JSON pages with a hundred rows each at the pointer `items`.
+/// Generates JSON response pages with `rows` rows in total, up to a hundred per page. Each page is a copy of `sample` whose
+/// array at the JSON pointer `items` is refilled by repeating its elements.
 pub fn pages(sample: &[u8], items: &str, rows: u64) -> Result<Vec<File>, Fault> {
     let mut document: Value = serde_json::from_slice(sample).map_err(|_| not_measured("a sample is not JSON"))?;
     let of_sample = document.pointer(items).and_then(Value::as_array).cloned().unwrap_or_default();

@@ -90,13 +90,14 @@ struct Subject {
     decode: Decode,
 }
 
-/// Names of the formats, in the order in which they are measured.
+/// Returns the names of the input formats that the adapter benchmark supports, in the order in which they are measured.
 pub fn formats() -> impl Iterator<Item = &'static str> {
     subjects::ALL.iter().map(|plan| plan.format)
 }
 
-/// Measures each requested input format with the baseline library, the decoder and the full pipeline, creating a SQLite
-/// database in `folder`. It blocks for seconds, and needs a Tokio runtime for reading the database.
+/// Benchmarks how fast each input format in `options` is read in three ways: by its parsing library alone, by the hub's
+/// decoder, and by the full adapter pipeline. Creates a SQLite database in `folder`. It blocks for seconds, and needs a Tokio
+/// runtime for reading the database.
 ///
 /// # Errors
 /// [`NOT_MEASURED`].

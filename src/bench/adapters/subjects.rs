@@ -70,7 +70,8 @@ pub const ALL: &[Plan] = &[
     plan(["sql", "sqlx"], ["disability-subsidy", "subsidy", "subsidy.typical.ndjson"], sql),
 ];
 
-/// Prepares the requested formats and generates their input.
+/// Generates the benchmark input and the readers to time for each format in `options.formats`, or for all formats if that list
+/// is empty.
 ///
 /// # Errors
 /// An adapter or sample is missing or has unexpected content.
@@ -205,8 +206,8 @@ fn format(context: &FixtureContext<'_>) -> Result<Arc<dyn Format>, Fault> {
     Ok(parse_file_options(&options).map_err(first_or("the options are invalid"))?.format)
 }
 
-/// Builds the baseline reader and the decoder run for a generated file. The decoder verifies the whole file before it reads
-/// rows, as it does for a drop folder.
+/// Builds the two readers that the benchmark times on a generated file: a library-only baseline, made by `bare`, and the hub's
+/// decoder `format`. The decoder verifies the whole file before it reads rows, as it does for a drop folder.
 fn file_of(
     context: &FixtureContext<'_>,
     (bytes, rows): File,
@@ -238,8 +239,8 @@ fn row_of(object: &str, file: String, row: DecodedRow) -> Row {
 /// The rows of one page, each a value or its errors.
 type PageRows = Vec<Result<Value, Vec<Fault>>>;
 
-/// Builds the baseline reader and the decoder run for generated API response pages. `bare` counts one page's rows with the
-/// library alone, and `read` decodes one page as the hub does.
+/// Builds the two readers that the benchmark times on generated API response pages. The baseline calls `bare`, which counts one
+/// page's rows with the parsing library alone. The other calls `read`, which decodes one page as the hub does.
 fn pages_of(
     context: &FixtureContext<'_>,
     pages: Vec<File>,

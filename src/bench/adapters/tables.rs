@@ -53,7 +53,8 @@ fn moment(number: u64) -> String {
     clock::rfc3339(moment).replace('T', " ")
 }
 
-/// Reads every column of every row as a string with `sqlx` alone, and returns the row count.
+/// Reads a whole SQLite table as strings with `sqlx` alone, as a speed baseline, and returns the row count. Rows are sorted by
+/// the modification time column `changed`, then by the column `key`.
 pub async fn bare(path: &Path, table: &str, [key, changed]: [&str; 2]) -> RowCount {
     let statement = format!("SELECT * FROM {table} ORDER BY {changed}, {key}");
     let failed = |_| not_measured("sqlx failed");

@@ -55,7 +55,8 @@ impl Clerk {
         Self { system, profile: quality }
     }
 
-    /// Generates this system's record of a person. `index` is the person's index in the family.
+    /// Generates the record that this simulated source system keeps about `person`, with random omissions and data entry
+    /// errors. `index` is the person's position in `family`.
     pub(super) fn write(&self, person: &Person, index: usize, family: &Family, home: &Home, random: &mut Random) -> Entry {
         let quality = self.profile;
         Entry {
@@ -70,7 +71,8 @@ impl Clerk {
         }
     }
 
-    /// Randomly decides whether an error occurs, at `per_10k` in ten thousand, scaled by this system's error rate.
+    /// Randomly decides whether this simulated source system makes a data entry error. The chance is `per_10k` in ten thousand,
+    /// scaled by the `error_percent` of the system's profile.
     fn makes_error(&self, per_10k: u64, random: &mut Random) -> bool {
         random.below(1_000_000) < per_10k * self.profile.error_percent
     }
@@ -199,7 +201,8 @@ fn sex(man: bool, system: &str, random: &mut Random) -> String {
     .to_owned()
 }
 
-/// Returns a birth date in the lunar calendar. It is exact in seven of eight cases, and otherwise an estimate.
+/// Simulates a birth date that was recorded in the Chinese lunar calendar. Returns the exact lunar date of `birth` seven times
+/// in eight, if it can be computed, and otherwise a random date 20 to 50 days before `birth`.
 fn lunar(birth: Date, random: &mut Random) -> Date {
     let exact = identity::linkage::value::date::lunar_day(birth);
     match exact {

@@ -63,7 +63,8 @@ impl Home {
         Self { current, previous, phone }
     }
 
-    /// Formats the address as a system might record it, sometimes using the previous address.
+    /// Formats this home's address as a simulated source system might record it. If there is a previous address, that is used
+    /// in 40 percent of calls.
     pub(super) fn write(&self, random: &mut Random) -> String {
         let address = match &self.previous {
             Some(previous) if random.chance(4_000) => previous,

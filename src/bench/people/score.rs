@@ -21,7 +21,8 @@ pub struct Scores {
     pub namesakes_merged: usize,
 }
 
-/// Scores a clustering. `clusters` gives the cluster of each entry, in the same order.
+/// Measures how well person matching grouped the generated records, against the true person of each record. Returns precision,
+/// recall and F1 over record pairs, and counts of wrong merges. `clusters[i]` is the group assigned to `people.entries[i]`.
 pub fn score<C: Copy + Eq + Hash>(people: &People, clusters: &[C]) -> Scores {
     let mut members: HashMap<C, Vec<u64>> = HashMap::new();
     let mut truth: HashMap<u64, Vec<C>> = HashMap::new();

@@ -35,8 +35,9 @@ pub(super) const LOOK_ALIKES: [(char, char); 10] = [
     ('洋', '祥'),
 ];
 
-/// Simulates a typo: finds the first character pair in `table` that occurs after the first character of `name`, and swaps the
-/// pair's characters throughout. Returns the name unchanged if no pair occurs.
+/// Simulates a typo by replacing a character of `name` with its counterpart in `table`, a list of pairs such as simplified and
+/// traditional forms. Uses the first pair with either character in `name`, not counting the name's first character, and swaps
+/// those two characters throughout. Returns `name` unchanged if no pair matches.
 pub(super) fn exchange(name: &str, table: &[(char, char)]) -> String {
     let found = table.iter().find(|(from, to)| name.chars().skip(1).any(|c| c == *from || c == *to));
     let Some((from, to)) = found else { return name.to_owned() };

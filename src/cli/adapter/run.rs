@@ -145,8 +145,8 @@ impl Mapping {
         Ok(self.end())
     }
 
-    /// Ends the dry run: warns about rows that have the same record key but different content, and returns exit code 1 if any
-    /// error was reported. Shared keys are not an error, because a journal lists one record many times.
+    /// Ends an adapter dry run, and returns exit code 1 if it reported any error. Warns if rows have the same record key but
+    /// different content. That is not an error, because a source may list several versions of one record.
     fn end(&self) -> ExitCode {
         if !self.shared.found().is_empty() {
             let message = "several rows have the same key but different content, so receivers keep only one of them. If they are not \

@@ -103,8 +103,8 @@ fn diff_values(pointer: &str, expected: &Value, found: &Value, lines: &mut Vec<S
     }
 }
 
-/// Runs the conformance checks that are derived from the adapter's golden samples. With `counts_cases`, also checks that the
-/// adapter has enough sample cases.
+/// Runs the `schema`, `idempotence`, `order` and `bad-rows` conformance checks on each of the adapter's golden samples (test
+/// input files). If `counts_cases` is set, also checks that the adapter has the minimum number of samples.
 fn derived_checks(spec: &AdapterSpec, registry: &SchemaRegistry, counts_cases: bool) -> Vec<CheckResult> {
     let mut checks = conformance::run_checks(spec, registry);
     if counts_cases {

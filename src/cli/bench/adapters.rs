@@ -71,7 +71,7 @@ fn table(lines: &[FormatResult]) -> comfy_table::Table {
     output::table(headings, lines.iter().map(row))
 }
 
-/// Formats the median speed and the spread between rounds.
+/// Formats a benchmark speed like `12000 ±3%`: the median of the rounds, plus or minus half their spread.
 fn format_speed(speed: &Speed) -> String {
     format!("{:.0} ±{:.0}%", speed.median, speed.spread_percent / 2.0)
 }

@@ -10,8 +10,8 @@ use crate::{demo::detection_score, roles::RunningHub};
 use dead_letters::Filter;
 use runtime::Hub;
 
-/// Prints the reconciliation, the accuracy of error detection, three rejected records, the trace of one record, and the lake
-/// tables.
+/// Prints the demo's closing report: the reconciliation table, how the rejected rows compare with the errors that the simulator
+/// planted, three rejected records, the history of one record, and the data lake's tables.
 pub(super) async fn summary(running: &RunningHub, elapsed: Duration, dir: &Path) -> anyhow::Result<()> {
     let hub = &running.hub;
     let lines = ledger::books::books(&hub.store, None, 0).await.map_err(|error| error.fault())?;

@@ -28,7 +28,8 @@ pub(super) struct Table {
 }
 
 impl Table {
-    /// Detects a CSV table from the start of UTF-8 input. Returns `None` for JSON, even if its first lines are malformed.
+    /// Detects the CSV options of an input file from `start`, its first bytes in UTF-8. Returns `None` if the file is not CSV.
+    /// JSON input gives `None` even if its first lines are malformed.
     pub(super) fn detect(start: &[u8]) -> Option<Self> {
         // Decode lossily, because one damaged row would otherwise cause the whole file to be detected as GBK.
         let head = String::from_utf8_lossy(&start[..start.len().min(HEAD)]).into_owned();
@@ -43,8 +44,8 @@ impl Table {
         Some(Self { form, head })
     }
 
-    /// Chooses the built-in person matching rules for this CSV input, by its column names and by whether its leading text
-    /// contains Chinese, as is done for JSON input.
+    /// Chooses between the built-in Chinese and Latin person matching rules for this CSV input. As for JSON input, the Latin
+    /// rules apply if its start contains no Chinese, and they recognise at least one column and as many as the Chinese rules.
     pub(super) fn rules(&self) -> Result<Rules, Fault> {
         input::detect_rules(format!("{}\n{}", self.full_record(), self.head).as_bytes())
     }

@@ -127,8 +127,8 @@ fn escape_formula(text: &str) -> Cow<'_, [u8]> {
     }
 }
 
-/// Writes one JSON line to `path` for each match that needs manual review, with the record ids of both persons and the match
-/// weight of each field.
+/// Writes one JSON line to `path` for each pair of persons that matching left for manual review. A line has the reason, the ids
+/// of both persons' records, and how strongly each field speaks for or against a match.
 pub(super) fn questions(path: &Path, raws: &[RawRecord], clusters: &Clusters) -> anyhow::Result<()> {
     let members = clusters.members();
     let ids = |person: u32| -> Vec<&str> {

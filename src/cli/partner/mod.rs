@@ -143,8 +143,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
 }
 
-/// Checks that a partner with this name exists, even if its file is invalid. A path is rejected, because running processes
-/// match control requests by name.
+/// Fails unless a partner called `name` is configured. Its partner file need not be valid. A path is not accepted as `name`,
+/// because running processes match control requests, such as a pause, by name.
 fn ensure_partner_exists(global: &Global, name: &str) -> anyhow::Result<()> {
     let config = global.config()?;
     if name.contains('/') || !config.paths.partners.join(format!("{name}.toml")).is_file() {

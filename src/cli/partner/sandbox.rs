@@ -77,9 +77,9 @@ pub(super) fn use_sandbox_partners(config: &mut Config) {
     }
 }
 
-/// Copies the partner files into the sandbox folder `partners`. The department's files override the built-in examples, and a
-/// file named on the command line overrides the other two. The partner under test gets permission to request asset
-/// verifications, unless its file sets `may`.
+/// Copies the partner files into the sandbox folder `partners`. Configured files override the built-in examples, and a file
+/// named in `args.partner` overrides both. Partners not under test lose their real endpoints. The partner under test gets
+/// permission to request asset verifications, unless its file lists its permissions in `may`.
 fn copy_partner_files(config: &Config, partners: &Path, args: &mut Args) -> anyhow::Result<()> {
     let files = |folder: &Path| files::text_file::tomls(folder).unwrap_or_default();
     let examples = assets::examples()?;
@@ -106,11 +106,11 @@ fn copy_partner_files(config: &Config, partners: &Path, args: &mut Args) -> anyh
     Ok(())
 }
 
-/// Returns the partner file `text` without its real endpoints, for a partner that is not under test. Otherwise the sandbox
-/// would deliver fictional records there, overwrite real queries and delete real answers.
+/// Rewrites the partner file `text` so that a sandbox cannot reach that partner's real endpoints. It would otherwise deliver
+/// fictional records there, overwrite real queries and delete real answers.
 ///
-/// A bank gets the query settings from `example`, the text of its example file, which point to its simulator. Returns `None` if
-/// `text` is not valid TOML.
+/// A transport with a URL becomes a mailbox. A bank's `query` table is replaced by the one in `example`, the text of its
+/// example file, which points to its simulator. Returns `None` if `text` is not valid TOML.
 fn strip_real_endpoints(text: &str, example: &str) -> Option<String> {
     let mut file: Table = text.parse().ok()?;
     let simulated = example.parse::<Table>().ok().and_then(|mut example| example.remove("query"));
@@ -125,7 +125,8 @@ fn strip_real_endpoints(text: &str, example: &str) -> Option<String> {
     Some(file.to_string())
 }
 
-/// Sets up the sandbox's own folders, and starts simulators for all banks except the one under test.
+/// Prepares the partner sandbox: creates its adapter and partner folders, copies the partner files, and points `config` at
+/// them. Starts simulators for all banks except the partner under test. Fails if that partner is unknown.
 async fn prepare(config: &mut Config, args: &mut Args) -> anyhow::Result<Sandbox> {
     let data = std::path::absolute(&config.hub.data).map_err(|error| failed(&error))?;
     let (adapters, partners) = (data.join("adapters"), data.join("partners"));

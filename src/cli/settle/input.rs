@@ -79,9 +79,9 @@ fn parse_line((number, line): (u64, &[u8])) -> Record {
     (value, faults.into_iter().next().map(|fault| fault.at_row(number)))
 }
 
-/// Decides whether input that failed to parse as one JSON document is NDJSON, meaning that some line is a JSON object by
-/// itself. A broken multi-line array can also have such a line, but gives `false`: it is recognised by its opening bracket, or
-/// by a last line of only closing brackets.
+/// Returns whether `bytes`, which failed to parse as one JSON document, should be read as NDJSON. That is so if the first line
+/// is a JSON object. A later object line counts too, unless the input looks like a broken array: its first line ends with `[`,
+/// or its last line has only closing brackets.
 fn is_ndjson(bytes: &[u8]) -> bool {
     let is_record = |line: &[u8]| json::salvage(line, &LIMITS).is_ok_and(|(value, _)| value.is_object());
     let mut all = lines(bytes).map(|(_, line)| line);

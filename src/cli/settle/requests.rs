@@ -101,8 +101,9 @@ pub(super) async fn run(global: &Global, args: &Run) -> anyhow::Result<ExitCode>
     Ok(output::exit_code_for(has_errors))
 }
 
-/// Returns `false` if the response to a `reenterSales` request lists a pharmacy sale that failed or was rejected, and so will
-/// not be paid. Sales that were rejected originally are not listed. Responses without such a list give `true`.
+/// Returns whether no pharmacy sale under `results` in a `reenterSales` response has an error or the state `refused`. Such a
+/// sale will not be paid. Sales that were already rejected when first submitted are not in that list. A response without
+/// `results` gives `true`.
 fn all_sales_recorded(answer: &Value) -> bool {
     answer["results"].as_array().into_iter().flatten().all(|sale| sale["error"].is_null() && sale["state"] != "refused")
 }

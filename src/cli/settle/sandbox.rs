@@ -68,8 +68,8 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Sets up the sandbox's own folders and partner files. Besides hospitals and pharmacies it includes the big data platform,
-/// because a record without any receiver is dead-lettered.
+/// Prepares the settlement sandbox: creates its folders and partner files, and points `config` at them. The partners are the
+/// hospitals, the pharmacies and `bigdata-platform`, which is needed because a record without any receiver is dead-lettered.
 fn prepare(config: &mut Config, args: &Args) -> anyhow::Result<()> {
     let data = std::path::absolute(&config.hub.data).map_err(|error| failed(&error))?;
     let (adapters, partners) = (data.join("adapters"), data.join("partners"));
@@ -91,7 +91,8 @@ fn prepare(config: &mut Config, args: &Args) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Publishes the fictional institutions and benefit cases through the normal pipeline.
+/// Publishes the settlement sandbox's fictional hospitals, pharmacies and patients' assistance cases to the bus, where they are
+/// routed like any other record. Fails unless the bus confirms every message.
 async fn publish(hub: &Hub) -> anyhow::Result<()> {
     let institutions = SITES.map(|(code, _, kind, name)| {
         let record = json!({ "institution_code": format!("med-aid:{code}"), "refs": [{ "system": "med-aid", "key": code }], "name": name,

@@ -124,8 +124,9 @@ pub(super) async fn connect(
     Ok(credentials)
 }
 
-/// Returns advice for the operator after storing an institution's new secret failed with `error`. An unreachable database may
-/// have committed the secret, and another rotation would then immediately invalidate the secret in use.
+/// Returns advice on whether to keep a hospital's or pharmacy's new secret, after storing it failed with `error`. If the
+/// database was unreachable, the operator must check the audit log before retrying. The secret may have been committed, and
+/// another rotation would immediately invalidate the secret in use. For other errors the advice is to retry.
 fn after_failure(error: &db::Error) -> &'static str {
     match error {
         db::Error::Unreachable(_) => {

@@ -40,9 +40,9 @@ impl BackfillJob {
         clock::day_of(self.asked_at)
     }
 
-    /// Returns why this backfill job can no longer deliver everything requested, such as an expired agreement, or `None` if it
-    /// can continue. Waiting would not help, because records that change in the meantime would reach the partner neither
-    /// normally nor through this job.
+    /// Returns why this backfill job must be aborted, or `None` if it can continue. The reasons are a missing partner file and
+    /// an agreement that has expired or is not in force. Waiting would not help, because records that change in the meantime
+    /// would reach the partner neither normally nor through this job.
     fn abort_reason(&self, agreements: &Agreements, today: Date) -> Option<&'static str> {
         let Some(partner) = agreements.partner(&self.partner) else { return Some("this process has no partner file for it") };
         if self.is_rekey() {

@@ -70,8 +70,9 @@ pub(super) fn digest(schemes: &Schemes) -> Option<String> {
     (!text.is_empty()).then(|| hexed(&sha256(text.as_bytes())[..6]))
 }
 
-/// Returns the datasets that are being switched to opaque record keys for the partner `slug` and that a backfill can send,
-/// because the hub stores their latest versions. Records of other datasets switch with their next change.
+/// Returns the datasets that a backfill must send to switch the partner `slug` from source system keys to opaque record keys.
+/// These have an unfinished switch, and the hub stores their records' latest versions. Records of other datasets switch with
+/// their next change.
 pub(super) fn moving(schemes: &Schemes, slug: &str) -> Vec<String> {
     let moving = schemes.iter().filter(|((partner, _), scheme)| partner == slug && **scheme == Scheme::Moving);
     moving.map(|((_, dataset), _)| dataset.clone()).filter(|dataset| latest::keeps_dataset(dataset)).collect()
@@ -83,8 +84,9 @@ fn is_in_force(partner: &Partner, dataset: &str, today: Date) -> bool {
     partner.agreements.iter().any(|agreement| agreement.dataset == dataset && agreement.is_valid(today))
 }
 
-/// Returns the sorted datasets that [`start`] would switch to opaque record keys for this partner: datasets whose keys reveal a
-/// withheld value, and datasets with an unfinished switch and an agreement in force.
+/// Returns, sorted, the datasets that [`start`] would switch from source system keys to opaque record keys for this partner. A
+/// dataset is included if its keys reveal a value that the partner must not see, or if its switch is unfinished and an
+/// agreement on it is in force.
 fn pending(partner: &Partner, schemes: &Schemes) -> Vec<String> {
     let mut datasets = moving(schemes, &partner.slug);
     datasets.retain(|dataset| is_in_force(partner, dataset, clock::today()));

@@ -194,8 +194,9 @@ pub(crate) async fn has_gap(store: &Store, job_id: &str) -> Result<bool, Error> 
     Ok(!store.read("SELECT id FROM backfill WHERE id = $1", &[gap_marker_id(job_id).into()]).await?.is_empty())
 }
 
-/// Returns whether the partner has a completed backfill without a start date that covers `agreement`, was requested at or after
-/// `requested_since`, and finished at or after `done_since`. Both times are in Unix milliseconds.
+/// Returns whether a backfill has finished sending the partner all records under `agreement`, with no `since` date limiting
+/// them. A backfill of all agreements counts too. It must have been requested at or after `requested_since`, and finished at or
+/// after `done_since` (both Unix milliseconds).
 pub async fn has_completed(
     store: &Store,
     partner: &str,

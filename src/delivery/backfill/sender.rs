@@ -225,9 +225,9 @@ impl BackfillSender {
         Ok(())
     }
 
-    /// Starts a backfill job by fixing the end of its scan, once every router has loaded the partner's agreement, so that later
-    /// changes reach the partner through normal routing. Returns `None` if the job started, or the reason why it must still
-    /// wait.
+    /// Starts a backfill job by storing where its scan of the stored records will end. It starts only once every router has
+    /// loaded the same partner files, so that later changes reach the partner through normal routing. Returns `None` if the job
+    /// started, or the reason why it must still wait.
     async fn begin(&self, job: &BackfillJob, sweep: &mut latest::DamagedPackSweep) -> Result<Option<&'static str>, Error> {
         let Some(partner) = self.agreements.partner(&job.partner) else {
             return Ok(Some("this process has no partner file for it"));
@@ -257,8 +257,8 @@ impl BackfillSender {
         Ok(None)
     }
 
-    /// Ends a job as `done`, or as `stopped` if it skipped records. After a `done` job, the partner may drop the records that
-    /// it did not receive.
+    /// Ends a backfill job as `done`, or as `stopped` if it skipped damaged or lost records. The difference matters because
+    /// after a `done` job, the partner may delete any record that the job did not send.
     async fn finish(&self, job: &BackfillJob) -> Result<StepOutcome, Error> {
         if !repository::has_gap(&self.store, &job.id).await? {
             if job.is_rekey() {
@@ -318,8 +318,8 @@ impl BackfillSender {
         Ok(StepOutcome::Continue)
     }
 
-    /// Returns whether recent queue depths show empty queues. Stale depths count as not empty, because a broker too busy to
-    /// report them needs no more records.
+    /// Returns whether the recently sampled queue depths show no waiting records. Returns `false` if there is no recent sample,
+    /// because a broker too busy to report its depths should get no more backfill records.
     async fn are_queues_empty(&self) -> Result<bool, Error> {
         let is_reported = db::repository::record_queues_sampled_after(&self.store, clock::millis() - MAX_DEPTH_AGE_MS).await?;
         Ok(is_reported && books::waiting(&self.store).await? == 0)
@@ -339,8 +339,8 @@ impl BackfillSender {
     }
 }
 
-/// Returns `Busy` if less than [`STALL_TIMEOUT`] has passed since a backfill job sent its batch at `since`. After that it
-/// returns `Idle`, so that other jobs can run.
+/// Returns the status of a backfill job that is waiting for the batch it sent at `since`. The status is `Busy` until
+/// [`STALL_TIMEOUT`] has passed, and then `Idle`, so that other jobs can run.
 fn step_while_waiting(since: Instant) -> StepOutcome {
     if since.elapsed() < STALL_TIMEOUT { StepOutcome::Busy } else { StepOutcome::Idle }
 }

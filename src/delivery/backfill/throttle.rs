@@ -57,8 +57,9 @@ impl RecordBuffer {
         self.records.drain(..size.min(self.records.len())).map(|(_, _, event)| event).collect()
     }
 
-    /// Returns where the backfill resumes, as the number of a pack (a stored group of latest record versions) and the slot of
-    /// the first unsent record in it. Slot 0 means that the returned pack is finished.
+    /// Returns the `(pack, slot)` position at which the backfill resumes. A pack is a stored group of latest record versions,
+    /// and `slot` is the position of the first unsent record in it. `(7, 3)` resumes at slot 3 of pack 7, but `(7, 0)` resumes
+    /// after pack 7.
     pub(super) fn resume_position(&self) -> (i64, i64) {
         match self.records.front() {
             Some((pack, 0, _)) => (pack - 1, 0),

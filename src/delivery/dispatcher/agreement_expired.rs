@@ -17,9 +17,9 @@ use ledger::receipt;
 use model::{agreements::partner::Transport, clock};
 
 impl Worker {
-    /// Checks the unsent deliveries against today's agreements. A delivery that no agreement allows any more is dead-lettered,
-    /// along with later ones for its partition key, unless an earlier attempt already reached the partner. Other deliveries
-    /// lose the fields that are no longer allowed.
+    /// Checks the unsent deliveries against today's sharing agreements, and removes fields that are no longer allowed. A
+    /// delivery that no agreement allows is marked for dead-lettering, as are later ones with its partition key. If an earlier
+    /// attempt is known to have reached the partner, it is marked as delivered instead.
     pub(super) async fn park_expired(&self, items: &mut [Item]) -> Result<(), Error> {
         let (today, mut stopped) = (clock::today(), FxHashMap::default());
         for (index, item) in items.iter_mut().enumerate() {
@@ -57,9 +57,9 @@ impl Worker {
         Ok(())
     }
 
-    /// Returns whether the partner's transport stores every delivery attempt in the database, so that [`earlier_attempts`]
-    /// finds every delivery that the partner may have. That is not true of webhooks, or of file transports, where abandoning a
-    /// file deletes its rows.
+    /// Returns whether the database keeps every delivery attempt to this partner, so that [`earlier_attempts`] finds every
+    /// delivery that the partner may have. That is true of the data lake, and of a mailbox whose partner cannot register a
+    /// webhook. Webhooks do not store attempts, and abandoning a delivery file deletes its rows.
     fn records_every_attempt(&self) -> bool {
         self.agreements.partner(self.subscription.as_str()).is_some_and(|partner| match &partner.transport {
             Transport::Lake => true,

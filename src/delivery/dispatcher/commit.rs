@@ -90,9 +90,9 @@ impl Worker {
         replay::release_followers(tx, "deliver", self.subscription.as_str(), keys).await
     }
 
-    /// Inserts receipts and resend copies for the delivered items, and returns the changes to the per-record counts of
-    /// outstanding deliveries. `at` is the time of the items' audit log entries, so that billing from receipts or from the log
-    /// gives the same result.
+    /// Stores a receipt and a copy for resends for each delivered item. Returns one change per such item, which lowers its
+    /// record's count of outstanding deliveries by one. `at` is the time of the items' audit log entries, so that billing from
+    /// receipts or from the log gives the same result.
     ///
     /// No receipt can exist yet. A concurrent writer of a receipt would also have advanced the audit log's hash chain, which
     /// fails this transaction.

@@ -37,9 +37,9 @@ impl Linger {
         Self { first: time.min(MAX_LINGER), small_batches: None, lost: AtomicBool::new(false) }
     }
 
-    /// Creates a batching policy for a receiver that stores something for every call. Up to `quick` small batches are sent
-    /// after waiting `time`, and further small batches only once per `every`. The allowance refills up to `quick` in quiet
-    /// periods. During a bulk load, a batch waits until it is full.
+    /// Creates a batching policy that limits how often small batches are sent, for a receiver that stores something for every
+    /// call. Up to `quick` small batches are sent after waiting `time` for more deliveries, and further ones only once per
+    /// `every`. That allowance refills in quiet periods. During a bulk load, a batch waits until it is full.
     pub fn rate_limited(time: Duration, quick: u32, every: Duration) -> Self {
         let quick = NonZeroU32::new(quick).unwrap_or(NonZeroU32::MIN);
         let small = Quota::with_period(every).map(|quota| (RateLimiter::direct(quota.allow_burst(quick)), every));

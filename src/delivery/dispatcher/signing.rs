@@ -59,8 +59,8 @@ impl Signer {
         Ok(Self { keys, endpoint: None })
     }
 
-    /// Enables `v2a` signatures for this endpoint name. Dots in the name become hyphens, because a dot separates the signed
-    /// fields.
+    /// Makes each Ed25519 key also produce a Standard Webhooks `v2a` signature, which covers the name `endpoint` as well as the
+    /// message. Dots in the name become hyphens, because a dot separates the signed fields.
     #[must_use]
     pub fn for_endpoint(mut self, endpoint: &str) -> Self {
         self.endpoint = Some(endpoint.replace('.', "-"));

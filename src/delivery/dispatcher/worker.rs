@@ -155,9 +155,9 @@ impl Worker {
         Ok(())
     }
 
-    /// Appends further messages from the queue to `batch` until it has all members of the stored webhook batches that it
-    /// touches. After a restart, the bus may deliver those members in different portions. Gives up at the prefetch limit, or if
-    /// no message arrives within `MEMBER_WAIT`.
+    /// Reads more messages from the queue into `batch`, until every stored webhook batch with a delivery in `batch` is
+    /// complete. A retry must repeat the same request, but after a restart the bus may split its deliveries differently. Gives
+    /// up at the prefetch limit, or if no message arrives within `MEMBER_WAIT`.
     async fn fetch_missing_members(&self, batch: &mut Vec<Received>, consumer: &mut dyn Consumer) -> Result<(), String> {
         while batch.len() < usize::from(self.prefetch) {
             let ids: Vec<&str> = batch.iter().map(|received| received.id.as_str()).collect();

@@ -30,9 +30,9 @@ pub(super) async fn write(table: &Table, min_interval: u64) -> Result<bool, Erro
     Ok(true)
 }
 
-/// Given the table `versions` that have a Delta log checkpoint, returns the versions whose checkpoint can be deleted. Every
-/// version stays readable from an earlier checkpoint and the commits since. `min_interval` is the minimum number of commits
-/// between checkpoints.
+/// Returns the table versions among `versions` whose Delta log checkpoint is redundant and can be deleted. Each of `versions`
+/// must have a checkpoint. Every version stays readable from an earlier checkpoint and the commits since. `min_interval` is the
+/// minimum number of commits between checkpoints.
 pub(super) async fn deletable_checkpoints(table: &Table, min_interval: u64, versions: Vec<u64>) -> Result<Vec<u64>, Error> {
     let last = table.pointer().await?;
     Ok(thinned(versions.into_iter().filter(|version| *version <= last.version).collect(), distance(last, min_interval)))

@@ -168,8 +168,8 @@ impl Columns {
         self.record.iter().filter(|old| later.record.iter().any(|new| clash(old, new))).map(changed).collect()
     }
 
-    /// Returns whether a field's column has a non-text type: date, time, money, integer or boolean. Nested fields have no
-    /// column.
+    /// Returns whether the lake column for the record field `field` cannot hold arbitrary text, because its type is date, time,
+    /// money, integer or boolean. Returns `false` for a field without a column, such as a nested field.
     pub fn rejects_text(&self, field: &str) -> bool {
         self.record.iter().any(|column| column.field == field && !matches!(column.kind, Kind::Text | Kind::Json))
     }

@@ -67,9 +67,9 @@ pub(super) async fn compact(writer: &Mutex<Writer>, ingest_date: &str, target_by
     Ok(Some(done))
 }
 
-/// Commits a compaction that replaces `files` with the file `merged`, and fails with a conflict if any of `files` is no longer
-/// in the table. All writers share one Delta application id for compactions, so of two concurrent ones the second finds its
-/// files gone.
+/// Commits a compaction that replaces `files` with the file `merged`, which `add` describes. Fails with a conflict if any of
+/// `files` has left the table, or if other commits keep coming first. All writers share one Delta application id for
+/// compactions, so the second of two concurrent compactions finds its files gone.
 async fn commit(
     writer: &Mutex<Writer>,
     files: &[LogicalFileView],

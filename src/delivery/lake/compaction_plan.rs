@@ -16,8 +16,9 @@ const FILES_AT_ONCE: usize = 1_024;
 /// their space.
 pub(super) const WEEK_MS: i64 = 7 * clock::DAY_MS;
 
-/// Returns the dates of the partitions that need compaction, those with the most small files first. A partition from the past
-/// week qualifies with two small files, and any other with more than `options.small_files`.
+/// Returns the dates of the partitions that need compaction, those with the most small files first. A partition from the seven
+/// days before today needs it with two or more small files. Any other, including today's, needs it with more than
+/// `options.small_files`.
 pub(super) fn due(files: Vec<LogicalFileView>, options: &LakeOptions) -> Vec<String> {
     let last_week = clock::day_of(clock::millis() - WEEK_MS)..clock::iso_date(clock::today());
     let max_files = |day: &String| if last_week.contains(day) { 1 } else { options.small_files };
@@ -48,8 +49,9 @@ pub(super) fn select_files(
     files
 }
 
-/// Given the ascending row counts of files, returns how many of the first files to merge so that no file supplies more than
-/// half of the merged rows. Returns at least two if there are two files.
+/// Returns how many files to merge from the start of `rows`, the files' row counts in ascending order. Takes as many as
+/// possible without one file supplying more than half of the merged rows: `[2, 2, 3, 50]` gives 3. The first two files are
+/// always taken.
 fn similar_size_count(rows: &[u64]) -> usize {
     let (mut total_before, mut taken) = (0, rows.len().min(2));
     for (index, count) in rows.iter().enumerate() {

@@ -45,11 +45,11 @@ impl IntentLog {
         Ok(repository::batches_of(&self.0, deliveries).await?)
     }
 
-    /// Stores a new batch (one write to a Delta table) and its delivery ids as pending. `taken_by` is an upper bound on its
-    /// rows' `row_taken_at`, in Unix milliseconds.
+    /// Stores a new batch (one write to a Delta table) and its delivery ids as pending. `taken_by`, in Unix milliseconds, is an
+    /// upper bound on its rows' write timestamps (`row_taken_at`).
     ///
-    /// Returns `None` if another writer has claimed one of the deliveries, or if `app_id` already has a pending batch or a
-    /// transaction number of `txn_version` or higher. The caller must then reload its state.
+    /// Returns `None` if another writer has claimed one of the deliveries, or if the writer `app_id` already has a pending
+    /// batch or a transaction number of `txn_version` or higher. The caller must then reload its state.
     pub(super) async fn claim(
         &self,
         dataset: &str,
@@ -91,8 +91,9 @@ impl IntentLog {
         Ok(repository::pending_batch(&self.0, app_id).await?)
     }
 
-    /// Returns the highest Delta transaction number that the writer `app_id` has claimed, with the upper bound on that batch's
-    /// `row_taken_at` values. Returns zeros if the writer has no batch.
+    /// Returns the Delta transaction number of the newest batch, pending or committed, of the writer `app_id`. The result
+    /// includes an upper bound on the write timestamps (`row_taken_at`) of that batch's rows. Returns zeros if the writer has
+    /// no batch.
     pub(super) async fn last_transaction(&self, app_id: &str) -> Result<LastTransaction, Error> {
         Ok(repository::last_transaction(&self.0, app_id).await?)
     }
@@ -103,9 +104,10 @@ impl IntentLog {
         Ok(repository::last_done(&self.0, app_id).await?)
     }
 
-    /// Returns the time range, in Unix milliseconds, of the batches of writer `app_id` that its Delta table has lost, or `None`
-    /// if there are none. A batch is lost if it is marked as missing or comes after `found`, the table's last transaction
-    /// number. Only batches up to `done`, the last committed number, count.
+    /// Returns the time range, in Unix milliseconds, in which the writer `app_id` committed batches that its Delta table no
+    /// longer has, or `None` if it lacks none. `found` is the writer's last transaction number in the table, and `done` its
+    /// last committed number in the database. Among the batches up to `done`, those after `found` or marked as missing are
+    /// lost.
     ///
     /// The range starts at the last batch before the lost ones, or at 0 if that was pruned. Scans all batches of `app_id`.
     pub(super) async fn lost_range(&self, app_id: &str, found: i64, done: i64) -> Result<Option<(i64, i64)>, Error> {
@@ -114,8 +116,9 @@ impl IntentLog {
         Ok(Some((before >> RANDOM_BITS, lost.last_batch_id >> RANDOM_BITS)))
     }
 
-    /// Marks the committed batches of writer `app_id` with transaction numbers in `(found, done]` as missing from its Delta
-    /// table, whose last number is `found`. Unmarks the batches up to `found`, and returns the number newly marked.
+    /// Records which committed batches of writer `app_id` are missing from its Delta table, and returns the number newly
+    /// marked. `found` is the writer's last transaction number in the table, and `done` its last committed number in the
+    /// database. Batches in `(found, done]` are marked, and earlier ones are unmarked.
     ///
     /// The last batch is marked first and unmarked last. After an interruption, [`IntentLog::last_done`] therefore still shows
     /// the mark, and the work is repeated for whichever table is present then.

@@ -196,8 +196,8 @@ impl LakeTarget {
         failures.into_iter().next().map_or(Ok(done), Err)
     }
 
-    /// Runs one maintenance round over the tables, and returns its report and errors. Datasets in `failed` are skipped unless
-    /// this round also vacuums, and each dataset that fails is added to `failed`.
+    /// Checkpoints and compacts each lake table once, vacuums the tables if a vacuum is due, and returns the report and errors.
+    /// Datasets in `failed` are skipped, except in a round that vacuums. Each dataset that fails is added to `failed`.
     async fn round(&self, failed: &mut Vec<String>) -> (MaintenanceReport, Vec<Error>) {
         let sweeps = self.sweep.lock().await.is_due(&self.options);
         let mut round = MaintenanceRound::new(&self.options, sweeps);

@@ -96,8 +96,8 @@ async fn refreshed_table(writer: &Mutex<Writer>) -> Result<Table, Error> {
     Ok(writer.table.clone())
 }
 
-/// Vacuums a table based on its freshly read Delta log. Keeps all files from the days on which the table lost committed rows,
-/// because unreferenced files may be the only copy of those rows.
+/// Vacuums a Delta table: deletes the files that its freshly read log no longer needs. If the table has lost committed rows,
+/// all data files from the days around those writes are kept, because an unreferenced file may be the only copy of those rows.
 async fn sweep_table(writer: &Mutex<Writer>, options: &LakeOptions) -> Result<sweep::SweepResult, Error> {
     // Move the writer to this round's checkpoint, because the sweep may delete the log entries that its state is based on.
     let mut table = refreshed_table(writer).await?;
@@ -132,7 +132,8 @@ impl SweepSchedule {
         due
     }
 
-    /// Schedules the next vacuum within an hour after a failure, so that the alert lasts only as long as the problem.
+    /// Brings the next vacuum of the lake forward to at most an hour from now. Called after a failure, so that the alert lasts
+    /// only as long as the problem.
     pub(super) fn retry_soon(&mut self) {
         self.0 = self.0.min(clock::millis() + SWEEP_RETRY_MS);
     }

@@ -4,7 +4,8 @@
 /// The phrases after which, following the next colon, the library prints a response body.
 const BEFORE_BODY: [&str; 2] = ["Server returned non-2xx status code: ", "Server returned error response"];
 
-/// Redacts an error message. Replaces the response body with its status and error code, and removes credentials from URLs.
+/// Makes an object store's error message safe to show. Replaces any HTTP response that it quotes with only the status and S3
+/// error code, and removes credentials from URLs.
 pub(super) fn redact_message(message: &str) -> String {
     let Some(at) = BEFORE_BODY.iter().filter_map(|phrase| Some(message.find(phrase)? + phrase.len())).min() else {
         return without_logins(message);
@@ -14,7 +15,8 @@ pub(super) fn redact_message(message: &str) -> String {
     format!("{}{status}{code}", without_logins(&message[..at]))
 }
 
-/// Extracts the S3 error code from a response body. Accepts only a short word, because a server could put anything there.
+/// Returns the S3 error code between `<Code>` tags in a response body. Returns `None` if it is absent or is not up to 64 ASCII
+/// letters and digits, because a server could put anything there.
 fn code(body: &str) -> Option<&str> {
     let (code, _) = body.split_once("<Code>")?.1.split_once("</Code>")?;
     (code.len() <= 64 && code.bytes().all(|byte| byte.is_ascii_alphanumeric())).then_some(code)

@@ -94,8 +94,8 @@ pub(crate) struct LastTransaction {
     pub taken_by: i64,
 }
 
-/// Returns the highest Delta transaction number that the writer `app_id` has claimed, with the upper bound on that batch's
-/// `row_taken_at` values. Returns zeros if the writer has no batch.
+/// Returns the Delta transaction number of the newest batch, pending or committed, of the writer `app_id`. The result includes
+/// an upper bound on the write timestamps (`row_taken_at`) of that batch's rows. Returns zeros if the writer has no batch.
 pub(crate) async fn last_transaction(store: &Store, app_id: &str) -> Result<LastTransaction, Error> {
     let sql = "SELECT txn_version, at FROM lake_batch WHERE app_id = $1 ORDER BY txn_version DESC LIMIT 1";
     let rows = store.read(sql, &[app_id.into()]).await?;
@@ -117,9 +117,9 @@ pub(crate) struct LostBatches {
     pub last_batch_id: i64,
 }
 
-/// Returns the first transaction number and last id of the batches of writer `app_id` that its Delta table has lost, or `None`
-/// if there are none. Among the batches up to transaction `done`, these are marked as missing or come after `found`, the
-/// table's last transaction.
+/// Finds the committed batches of writer `app_id` that its Delta table no longer has. Returns their lowest transaction number
+/// and highest id, or `None` if there are none. Among the batches up to transaction `done`, a batch is lost if it is marked as
+/// missing or comes after `found`, the table's last transaction.
 pub(crate) async fn lost_batches(store: &Store, app_id: &str, found: i64, done: i64) -> Result<Option<LostBatches>, Error> {
     let sql = "SELECT COUNT(*), COALESCE(MIN(txn_version), 0), COALESCE(MAX(batch_id), 0) FROM lake_batch \
                    WHERE app_id = $1 AND txn_version <= $2 AND (txn_version > $3 OR version = $4)";
@@ -215,8 +215,8 @@ pub(crate) struct MissingBatches {
     pub first_txn_version: i64,
 }
 
-/// Returns, for each dataset, the record count and range of the committed batches that are marked as missing from its Delta
-/// table. It scans the whole intent log.
+/// Summarises, by dataset, the committed lake writes (batches) that are marked as missing from its Delta table: their total
+/// record count, first and last batch id, and first transaction number. It scans the whole intent log.
 pub(crate) async fn missing_batches(store: &Store) -> Result<Vec<MissingBatches>, Error> {
     let sql = "SELECT dataset, CAST(SUM(records) AS BIGINT), MIN(batch_id), MAX(batch_id), MIN(txn_version) FROM lake_batch \
                WHERE version = $1 GROUP BY dataset ORDER BY dataset";

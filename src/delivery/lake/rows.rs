@@ -44,7 +44,8 @@ impl<'c> Rows<'c> {
         Self { began: self.began.max(millis.saturating_mul(1_000)), ..self }
     }
 
-    /// Returns an upper bound on all rows' `row_taken_at` in Unix milliseconds, which also holds for readers that round up.
+    /// Returns a time, in Unix milliseconds, that is later than the write timestamp (`row_taken_at`) of every row added so far.
+    /// That holds even for readers that round timestamps up to milliseconds.
     pub(super) fn taken_by(&self) -> i64 {
         self.taken.values().copied().max().unwrap_or(self.began) / MILLISECOND + 2
     }
@@ -53,7 +54,8 @@ impl<'c> Rows<'c> {
         self.rows
     }
 
-    /// Converts one delivery to a table row and appends it to the column builders.
+    /// Converts one delivery to a lake table row and adds it to the batch being built. Fails without adding anything if the
+    /// record cannot be parsed or a value does not fit its column's type.
     ///
     /// # Errors
     /// [`TYPE_MISMATCH`], pointing at the first field that does not fit and listing the others. Nothing is appended then.

@@ -94,8 +94,9 @@ impl Table {
         Ok(self.entry(*version).await?.as_ref() == Some(text))
     }
 
-    /// Fails if the new data `file` is missing or the table's Delta log has been replaced, as when a share is mounted over the
-    /// folder. Call it before a commit, because a copy of the table may have only the log. Does nothing for an object store.
+    /// Checks, before a commit, that the new data `file` exists and that the table's Delta log has not been replaced. Mounting
+    /// a share over the folder can swap in a copy of the table that has the log but not the file. Does nothing for an object
+    /// store.
     pub(super) async fn confirm(&self, file: &Path) -> Result<(), Error> {
         if self.last_commit.is_none() {
             return Ok(());
@@ -168,8 +169,8 @@ impl Table {
     /// Commits `actions` as an append tagged with the writer's Delta `transaction`, and returns the new table version.
     /// Concurrent appends by other writers are allowed.
     ///
-    /// Returns [`Error::Conflict`] after a concurrent commit with the same application id. It also does so after a column
-    /// change, past which the library does not check for a fence (an empty commit that blocks a late write).
+    /// Returns [`Error::Conflict`] after a concurrent commit with the same application id, or a concurrent column change.
+    /// Beyond a column change, the Delta library would not notice an empty commit that was written to block this write.
     pub(super) async fn append(&mut self, actions: Vec<Action>, transaction: Transaction) -> Result<u64, Error> {
         let write =
             DeltaOperation::Write { mode: SaveMode::Append, partition_by: Some(vec![INGEST_DATE.to_owned()]), predicate: None };

@@ -95,8 +95,9 @@ impl Writer {
         self.sync_with_table(&self.app_id.clone()).await.map(drop)
     }
 
-    /// Refreshes the Delta table and returns its last transaction number for `app_id`. Batches that the intent log shows as
-    /// committed after that number are marked as missing, which can be detected only before the next commit raises the number.
+    /// Refreshes the Delta table and returns its last transaction number for the writer `app_id`. If the database lists later
+    /// batches as committed, the table has lost them, and they are marked as missing. Such a loss can be detected only until
+    /// the next commit raises the table's number.
     async fn sync_with_table(&mut self, app_id: &str) -> Result<i64, Error> {
         // Read the intent log first, so that a concurrent commit is not mistaken for a missing batch.
         let (done, was_missing) = self.intent_log.last_done(app_id).await?;

@@ -8,8 +8,9 @@ use std::{collections::BTreeMap, time::Instant};
 pub(super) struct DepthAges(BTreeMap<String, (i64, Instant)>);
 
 impl DepthAges {
-    /// Returns the milliseconds since this process first saw the timestamp `at` on the queue's `queue_depth` row. A new
-    /// timestamp is remembered as first seen at `now`, and gives 0.
+    /// Returns how many milliseconds old a queue's depth sample is, by this process's own clock. `at` is the sample's timestamp
+    /// in the `queue_depth` table, and is used only to recognise a new sample. The age counts from the first call with that
+    /// `at`, which returns 0.
     pub(super) fn age(&mut self, queue: &str, at: i64, now: Instant) -> i64 {
         let seen = self.0.entry(queue.to_owned()).or_insert((at, now));
         if seen.0 != at {

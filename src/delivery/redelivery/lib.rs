@@ -76,9 +76,9 @@ async fn watch_queues(hub: Arc<Hub>, failures: Arc<AtomicU32>, cancel: Cancellat
 struct StepCounter(u32);
 
 impl StepCounter {
-    /// Counts one queue sampling step, and returns whether its failure counts as a failed search for lost deliveries. Sampling
-    /// fails occasionally, for example at startup, so a failure counts only if the step ended a window of samples, or no window
-    /// has ended for three window lengths.
+    /// Notes the result of one attempt to sample the queues, and returns whether to report a failed search for lost deliveries.
+    /// Sampling fails occasionally, for example at startup. So `failed` is reported only if this attempt completed a series of
+    /// `WINDOW_SAMPLES` samples (`window_ended`), or if none has completed in three times that many attempts.
     fn record(&mut self, window_ended: bool, failed: bool) -> bool {
         self.0 += 1;
         let counts = failed && (window_ended || self.0 >= 3 * WINDOW_SAMPLES);
@@ -229,7 +229,9 @@ impl SampleWindow {
         self.previous = Some(sample.clone());
     }
 
-    /// Ends this series of queue samples and starts a new series. Returns:
+    /// Ends this series of queue depth samples and starts a new series. In the result, a delivery is missing if the database
+    /// counts it as outstanding but its queue lacks it. A record is open if it has a delivery in flight, and the lowest sampled
+    /// count is used. Returns:
     ///
     /// - the number of deliveries missing in every sample, by receiver
     /// - the receivers whose queues stayed empty, or `None` if the router's queues did not

@@ -29,9 +29,9 @@ pub(super) struct MissedDelivery {
     pub(super) dispute: Option<String>,
 }
 
-/// Returns the deliveries routed in a `page` of the audit log that have neither a receipt nor a dead letter. It considers only
-/// receivers with a positive count in `missing`, and only deliveries for which `is_settled(receiver, routing time)` says that
-/// they can no longer be queued.
+/// Finds lost deliveries in a `page` of the audit log: those that were routed but have neither a receipt nor a dead letter.
+/// Checks only receivers with a positive count in `missing`. `is_settled(receiver, routing time)` must return `false` for a
+/// delivery that may still be queued, which is then skipped.
 pub(super) async fn missed(
     hub: &Hub,
     page: &[LedgerRow],

@@ -100,9 +100,9 @@ async fn must_wait(hub: &Hub, partner: &str) -> Result<bool, Error> {
     Ok(may_be_several && defers_to_older_process(&process::list(&hub.store).await?, &hub.process.id, partner))
 }
 
-/// Returns whether a live process in `all` that is older than the process `id` should send the partner's resends instead. Only
-/// processes that announce that they can send count, since a process with the same files may still lack the keys. Processes
-/// with different partner files are ignored, since they may have an outdated URL.
+/// Returns whether the process `id` should leave the partner's resends to an older live process in `all`. The older process
+/// must have announced that it can send to the partner, since it might lack the keys. It must also have the same partner files,
+/// since other files may have an outdated URL.
 fn defers_to_older_process(all: &[Process], id: &str, partner: &str) -> bool {
     let Some(this) = all.iter().find(|process| process.id == id) else { return false };
     let sends = process::sends_to(partner);

@@ -183,8 +183,8 @@ pub async fn delete_oldest_failed_resends(store: &Store, before: i64, batch: u64
     store.write(&sql, &[before.into()]).await
 }
 
-/// Returns the receivers for which a search last handled lost deliveries after `time` (Unix milliseconds), each with its total
-/// of resent deliveries if that is above zero. Returns nothing for a database that has not been migrated.
+/// Returns the receivers whose lost deliveries were last handled after `time` (Unix milliseconds), each with its all-time total
+/// of resent deliveries. Receivers with a total of zero are omitted. Returns nothing for a database that has not been migrated.
 pub async fn resent_after(store: &Store, time: i64) -> Result<Vec<(String, i64)>, Error> {
     let sql = "SELECT subscription, sent FROM astray WHERE sent > 0 AND at > $1 ORDER BY subscription";
     let rows = store.read_if_exists("astray", sql, &[time.into()]).await?;

@@ -94,8 +94,9 @@ pub(super) async fn resend_missed(hub: &Hub, mut missed: Vec<MissedDelivery>, ca
     publish(hub, messages, sent, superseded, lost, cancel).await
 }
 
-/// Builds the version of `event` that the receiver `to` may get today, or `None` if no agreement allows it. A rebuilt delete
-/// has no record content to select an agreement by, so it keeps its original `purpose` if the partner still has that purpose.
+/// Builds the delivery of `event` that the receiver `to` may get today, or `None` if no agreement allows it. For a delete, it
+/// first tries the agreement with `purpose`, the purpose of the original delivery, because a rebuilt delete has no record
+/// content to select an agreement by.
 fn copy_of(agreements: &Agreements, event: &Event, to: &str, purpose: &str) -> Option<Outgoing> {
     let today = clock::today();
     let same_purpose = if event.is_deletion() { agreements.for_purpose(to, purpose, event, today) } else { None };
@@ -146,9 +147,9 @@ fn readable<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     }
 }
 
-/// Writes what became of missed deliveries to the audit log and reconciliation in one transaction. `lost` deliveries become
-/// parked dead letters, `superseded` deliveries become discarded dead letters, and the resent deliveries in `sent` stay
-/// outstanding.
+/// Records what became of deliveries that were lost from the bus, in the audit log and reconciliation, in one transaction.
+/// Those in `sent` were resent and stay outstanding. Those in `superseded` have a later version and become discarded dead
+/// letters. Those in `lost` could not be resent and become parked (unresolved) dead letters.
 async fn record_outcomes(
     hub: &Hub,
     sent: &[MissedDelivery],
@@ -186,8 +187,9 @@ async fn record_outcomes(
     tx.commit().await
 }
 
-/// Builds the dead letter for a delivery that was lost with its queue: `Discarded` if the receiver gets a later version,
-/// otherwise with a hint for recovery. It has no body, and therefore cannot be replayed.
+/// Builds a dead letter in `state` for a delivery that was lost with its queue. For `Discarded`, its error says that the
+/// receiver gets a later version of the record. Any other state gets a hint for recovering the record. The dead letter has no
+/// body, and therefore cannot be replayed.
 fn dead_letter(hub: &Hub, missed: &MissedDelivery, state: State) -> DeadLetter {
     let system = missed.stub.system_name();
     let fault = match state {
@@ -202,8 +204,9 @@ fn dead_letter(hub: &Hub, missed: &MissedDelivery, state: State) -> DeadLetter {
     DeadLetter::of_event(&missed.stub, "deliver", &missed.to, state, vec![fault], &[])
 }
 
-/// Returns whether a system's source can be reread. Records created by the hub or submitted by partners have no adapter. An
-/// adapter that this process has not loaded is looked up in `folder`.
+/// Returns whether the hub can read the records of `system` again from their source. Returns `false` if its loaded adapter
+/// receives HTTP pushes, or if it has no adapter, as for records created by the hub or submitted by partners. An adapter that
+/// is not in `loaded` only has to exist in `folder`.
 fn has_source(loaded: &[Arc<AdapterSpec>], folder: &Path, system: &str) -> bool {
     match loaded.iter().find(|adapter| adapter.slug.as_str() == system) {
         Some(adapter) => adapter.kind != SourceKind::HttpPush,

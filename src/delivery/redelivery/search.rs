@@ -22,9 +22,10 @@ const SETTLED_MS: i64 = 30_000;
 /// The margin of error of the arrival time of a queue's oldest message.
 const HEAD_MARGIN_MS: i64 = 5_000;
 
-/// Returns the time before which a routed delivery can no longer be in its receiver's queue. `head` is when the queue's oldest
-/// message arrived, or `None` if it is empty, and all times are Unix milliseconds. Treating a younger delivery as lost would
-/// hide a real loss, and would write off a delivery that still arrives.
+/// Returns a cutoff time: a delivery routed before it can no longer be in its receiver's queue. It lies at least `SETTLED_MS`
+/// before `now`, and `HEAD_MARGIN_MS` before `head`, when the queue's oldest message arrived (`None` if it is empty). Times are
+/// Unix milliseconds. Treating a younger delivery as lost would hide a real loss, and would write off a delivery that still
+/// arrives.
 fn settled(head: Option<i64>, now: i64) -> i64 {
     (now - SETTLED_MS).min(head.map_or(i64::MAX, |head| head - HEAD_MARGIN_MS))
 }
@@ -35,8 +36,9 @@ fn is_in_no_queue(at: i64, head: Option<i64>, now: i64) -> bool {
     at < settled(head, now) || (head.is_none() && at > now + SETTLED_MS)
 }
 
-/// Returns whether a record routed at time `at` is too old to belong to the reconciliation day `day`. That day comes from the
-/// adapter's clock, which may be ahead.
+/// Returns whether the routing time `at` (Unix milliseconds) is more than one calendar day before `day` (`yyyy-mm-dd`). Such a
+/// record cannot be counted under `day` in reconciliation. One day of slack is needed because `day` comes from the adapter's
+/// clock, which may be ahead.
 fn is_before(at: i64, day: &str) -> bool {
     clock::day_of(at + clock::DAY_MS).as_str() < day
 }

@@ -27,8 +27,8 @@ const SWEEP_BATCH: i64 = 2_048;
 const MAX_PER_LEASE: i64 = 100_000;
 const PAGE: usize = 128;
 
-/// Deletes the messages that have reached a router from the outbox, which keeps records that have no source to reread. It scans
-/// the whole outbox, which takes 0.2 seconds for 100,000 rows.
+/// Deletes every outbox message that has reached a router. The outbox holds records that cannot be reread from a source if the
+/// bus loses them. This scans the whole outbox, which takes 0.2 seconds for 100,000 rows.
 pub(super) async fn sweep(store: &Store) -> Result<(), Error> {
     let mut after = String::new();
     loop {
@@ -49,8 +49,9 @@ pub async fn has_unrouted(store: &Store, before: i64) -> Result<bool, Error> {
     arrival::outbox_has_before(store, before).await
 }
 
-/// Republishes, in their original order, the outbox messages published before `front`, the time up to which the routers have
-/// processed their queues, because they were lost. Does nothing if the lease for this is taken. Call [`sweep`] first.
+/// Republishes, in their original order, the outbox messages that the bus lost before they reached a router. A message counts
+/// as lost if it was published before `front`, the time up to which the routers have processed their queues. Does nothing if
+/// any process started this within the last `LEASE_MS`. Call [`sweep`] first.
 pub(super) async fn republish(
     bus: &dyn Bus,
     store: &Store,
@@ -88,9 +89,11 @@ pub(super) async fn republish(
     Ok(())
 }
 
-/// Loads the outbox messages with the occurrence ids in `page`, and returns their parsed events and their original bytes. A
-/// message that has a dead letter is deleted from the outbox instead. No router has counted such a message if the broker
-/// dead-lettered it, it was replayed, or the router could not parse it.
+/// Loads the outbox messages with the occurrence ids in `page` for republishing, and returns their parsed events and original
+/// bytes. Undecryptable messages are skipped.
+///
+/// A message that already has a dead letter is deleted from the outbox instead. It only looks lost, because routers do not
+/// count a message that the broker dead-lettered, that was replayed, or that they could not parse.
 async fn load_lost(store: &Store, keys: &Keys, page: &[String]) -> Result<(Vec<Event>, Vec<Vec<u8>>), Error> {
     let rows = arrival::outbox_messages(store, page).await?;
     let mut opened = Vec::new();

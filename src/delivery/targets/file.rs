@@ -71,7 +71,8 @@ impl FileTarget {
     }
 
     /// Decrypts a stored delivery file. A damaged file gives `None` and is abandoned, so that it does not block others. If it
-    /// was never uploaded, its deliveries go into a new file.
+    /// was never uploaded, its deliveries go into a new file. Fails instead if the cause may be that another process encrypted
+    /// it with different keys.
     async fn bytes(&self, file: &PendingFile) -> Result<Option<Vec<u8>>, Error> {
         let (store, keys, name) = (&self.hub.store, &self.hub.keys, file.name.as_str());
         if let Some(bytes) = keys.open(&file.encrypted_body) {

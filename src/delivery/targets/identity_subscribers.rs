@@ -21,8 +21,8 @@ use model::{
 use runtime::{Hub, agreement_audit};
 use settings::keys::Keys;
 
-/// Returns the partners that are entitled to notifications of person merges and splits, because an agreement gives or once gave
-/// them person records or readable person keys (the hub's pseudonymous person IDs).
+/// Returns the partners to notify of person merges and splits: those to which an agreement gives or once gave person records or
+/// readable person keys (the hub's pseudonymous person IDs). Fails with a conflict if another router has newer partner files.
 ///
 /// # Errors
 /// The database failed, or another router with newer partner files must send the notifications.
@@ -33,8 +33,9 @@ pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
     entitled_partners(&hub).await
 }
 
-/// Returns whether a live process in `routers` has newer partner files than `this` process. During a rollout, new routers send
-/// person keys to partners that old routers do not know, and each person merge or split is announced only once.
+/// Returns whether a live process in `routers` has newer partner files than `this` process. If so, `this` must not announce
+/// person merges or splits. Each is announced only once, and during a rollout the newer files may name further partners that
+/// need it.
 fn is_outdated(this: &Process, routers: &[Process]) -> bool {
     let since = |one: &Process| one.plans.get(process::RENEWED).and_then(|at| at.parse().ok()).unwrap_or(one.started_at);
     let is_newer = |other: &Process| since(other) > since(this) && other.plans.get("partners") != this.plans.get("partners");

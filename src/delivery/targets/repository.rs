@@ -206,9 +206,10 @@ pub async fn delete_oldest_acknowledged_files(store: &Store, before: i64, batch:
 
 /// Erases the stored bytes of uploaded delivery files from before `before` (Unix milliseconds).
 ///
-/// A voided file keeps its body, which holds only audit log entries, because its partner may respond to it at any time. An
-/// unanswered file keeps its bytes unless it is also from before `unanswered_before`, because its `.ERR` may be in an
-/// unavailable folder. That does not apply to a partner that never answers, or all its files would stay.
+/// An abandoned (`VOID`) file keeps its body, which holds only audit log entries, because its partner may respond to it at any
+/// time. A file without a response keeps its bytes unless it is also from before `unanswered_before`, because the partner's
+/// `.ERR` response may be in an unavailable folder. That exception does not apply to a partner that has never acknowledged a
+/// file, or all its files would stay.
 pub async fn clear_file_bodies(store: &Store, before: i64, unanswered_before: i64) -> Result<(), Error> {
     let sql = "UPDATE partner_file SET body = '' WHERE at < $1 AND body <> '' AND state NOT IN ('MADE', 'VOID') \
                AND (state <> 'PUT' OR at < $2 \

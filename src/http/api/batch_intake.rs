@@ -60,9 +60,9 @@ const DIVISION_FIELDS: [(&str, &str, usize); 7] = [
     ("division", "/code", 12),
 ];
 
-/// Returns the administrative division code of a record that did not come through an adapter, taken from its fields and
-/// defaulting to the province. A person's home division in another province is skipped, because no receiver would get the
-/// record.
+/// Returns the administrative division code of a record that did not come through an adapter. Uses the field `division_code`,
+/// `division` or `office_division`, else the dataset's fields in `DIVISION_FIELDS`, else the province's code. A person's home
+/// division in another province is skipped, because no receiver would get the record.
 pub fn division(dataset: &str, record: &Value) -> String {
     let named = ["division_code", "division", "office_division"].iter().find_map(|field| record[*field].as_str());
     let of_dataset = || {
@@ -131,9 +131,11 @@ async fn publish_until_cancelled(hub: Arc<Hub>, cancel: CancellationToken) {
     }
 }
 
-/// Publishes the oldest accepted partner upload that can be decrypted, and returns whether it processed one. `allowed` is a
-/// JSON array of the `[partner, dataset]` pairs to consider. If an undecryptable upload is skipped and published later, its
-/// rows count as stale versions.
+/// Publishes the rows of the oldest accepted partner upload, and returns whether it processed one. `allowed` is a JSON array of
+/// the `[partner, dataset]` pairs to consider.
+///
+/// Undecryptable uploads are skipped, and give an error if no other upload waits. If a skipped upload is published after newer
+/// ones, its rows count as stale versions.
 async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bool, Error> {
     let (mut after, mut result) = ((0_i64, String::new()), Ok(false));
     while let Some(batch) = repository::next_accepted_batch(&hub.store, allowed, after.0, &after.1).await? {

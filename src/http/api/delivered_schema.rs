@@ -51,8 +51,8 @@ pub async fn partner_schema(hub: &Hub, token: &str, name: &str) -> Result<Option
 /// Returns the public JSON Schema `name` (`<dataset>/v<major>`), which is normally the dataset's own schema, or `None` if the
 /// name is unknown.
 ///
-/// On an upgraded hub, this schema's URL is also the `dataschema` of existing partners' events. The result then fits the events
-/// of any agreement and so reveals no agreement, and the dataset's own schema moves to `$defs/dataset`.
+/// On an upgraded hub, events to existing partners still name this schema's URL as their `dataschema`. The result then has no
+/// field constraints, so that it fits every agreement and reveals none. The dataset's own schema moves to `$defs/dataset`.
 ///
 /// # Errors
 /// The database failed.

@@ -29,8 +29,8 @@ impl<T> Default for QueryCache<T> {
 }
 
 impl<T> QueryCache<T> {
-    /// Returns the cached result if it has not expired, and otherwise runs `query` and caches its result. A failure (`None`) is
-    /// shared only with the requests that were already waiting.
+    /// Returns the cached result if it has not expired, and otherwise runs `query` and caches its result. If `query` fails by
+    /// returning `None`, the callers that were already waiting also get `None`, but the next caller runs its query again.
     pub async fn get(&self, query: impl Future<Output = Option<T>>) -> Option<Arc<T>> {
         let requested_at = Instant::now();
         let mut last = self.0.lock().await;

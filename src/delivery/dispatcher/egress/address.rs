@@ -88,8 +88,9 @@ fn ranges(texts: &[&str]) -> Vec<Network> {
     texts.iter().filter_map(|text| text.parse().ok()).collect()
 }
 
-/// Returns the address to connect to, or `None` if it is outside the partner's networks `allow` or in a forbidden range.
-/// Loopback needs its own entry in `allow`. An IPv4-mapped IPv6 address is checked and returned as IPv4.
+/// Returns `address` if the hub may connect to it, and otherwise `None`. It must be in the partner's networks `allow`, and not
+/// in a forbidden range such as link-local or multicast. Loopback needs its own entry in `allow`. An IPv4-mapped IPv6 address
+/// is checked and returned as IPv4.
 pub fn permit(address: IpAddr, allow: &[Network]) -> Option<IpAddr> {
     let address = address.to_canonical();
     let within = |ranges: &[Network]| ranges.iter().any(|range| range.contains(address));

@@ -123,8 +123,9 @@ impl Lane {
         Ok(None)
     }
 
-    /// Returns the webhook batch to send next, as indexes of deliveries, and whether it is new and so not yet stored in the
-    /// outbox. Stored batches go first, unless they keep failing. Returns `None` if nothing is left to send.
+    /// Returns the next webhook batch as `(delivery indexes, is_new)`, or `None` if nothing is left to send. A new batch is not
+    /// yet stored in the outbox. Batches stored by earlier attempts go first, but one that keeps failing waits until no new
+    /// batch can be formed.
     fn next_batch(&self, progress: &mut Progress<'_>) -> Option<(Vec<usize>, bool)> {
         let rank = |batch: &[usize]| {
             let first = *batch.first()?;
@@ -142,8 +143,9 @@ impl Lane {
         best.map(|(_, at)| (progress.stored.swap_remove(at), false))
     }
 
-    /// Forms a new webhook batch and returns its indexes: the first unsent deliveries that fit into one request and need not
-    /// wait behind a stored batch. Unless the circuit breaker is closed, it has at most one delivery, as a probe.
+    /// Forms a new webhook batch from the first unsent deliveries that fit into one request, and returns their indexes. Skips
+    /// deliveries that are in a batch stored for retry, or must follow one to stay in order. Unless the circuit breaker is
+    /// closed, the batch has at most one delivery, as a probe.
     fn new_batch(&self, progress: &Progress<'_>) -> Vec<usize> {
         let burst = self.rate.as_ref().map_or(usize::MAX, Rate::burst);
         let limit = if self.state() == State::Closed { self.target.batch_size().min(burst) } else { 1 };

@@ -78,7 +78,8 @@ pub struct Lane {
 }
 
 impl Lane {
-    /// Creates a lane with a closed circuit and a full rate limit allowance.
+    /// Creates a lane: a channel that sends one partner's deliveries through `target`, with a circuit breaker and an optional
+    /// rate limit. The circuit starts closed, and the rate limit's full burst is available.
     pub fn new(subscription: SubscriptionId, target: Box<dyn Target>, settings: Settings) -> Self {
         let rate = settings.rate_per_second.map(Quota::per_second).map(Rate::new);
         let circuit = Circuit::new(settings.backoff);
@@ -112,9 +113,9 @@ impl Lane {
         self.circuit.state(Instant::now())
     }
 
-    /// Returns how many deliveries to fetch for one batch. It adds room for deliveries with suspect keys (partition keys on
-    /// which the partner recently failed), which return to the front of the queue when requeued. A batch filled with them would
-    /// otherwise block the lane forever.
+    /// Returns how many deliveries to fetch from the queue at once: the target's batch size, capped by the rate limit, plus
+    /// room for partition keys on which the partner recently failed. Those deliveries return to the front of the queue when
+    /// requeued, and would otherwise fill every batch and block the lane forever.
     pub fn batch_size(&self) -> usize {
         let rated = self.rate.as_ref().map_or(usize::MAX, |rate| rate.burst().saturating_mul(RATED_SECONDS));
         let usual = self.target.batch_size().min(rated);
@@ -173,9 +174,9 @@ impl Lane {
         outcomes
     }
 
-    /// Returns how many deliveries from the start of `rest` to send in the next call: as many as the target and rate limit
-    /// allow, stopping before any partition key on which the partner recently failed. Returns 1 if the first key is such a key,
-    /// or the circuit breaker is not closed.
+    /// Returns how many deliveries from the start of `rest` to send in the next call. That is as many as the target and rate
+    /// limit allow, stopping before the first whose partition key recently failed. Returns 1 if `rest` starts with such a
+    /// delivery, or if the circuit breaker is not closed.
     fn chunk_size(&self, rest: &[Delivery]) -> usize {
         if self.state() != State::Closed {
             return 1;
@@ -252,8 +253,9 @@ impl Lane {
     }
 }
 
-/// Appends `outcome`, the first `Unavailable` of a batch, for each delivery in `batch` that has no outcome yet. A delivery is
-/// rejected instead if its partition key is in `held`, the keys with an earlier rejected delivery.
+/// Extends `outcomes` to one entry per delivery in `batch`, after the partner became unavailable partway through. Each
+/// remaining delivery gets a copy of `outcome`, that `Unavailable` result. It is rejected instead if its partition key is in
+/// `held`, the keys with an earlier rejected delivery.
 fn fill_remaining(outcomes: &mut Vec<Outcome>, batch: &[Delivery], held: &HashSet<&PartitionKey>, outcome: &Outcome) {
     for delivery in &batch[outcomes.len()..] {
         let behind = held.contains(&delivery.event.partitionkey);

@@ -16,9 +16,9 @@ impl Rate {
         Self { quota, limiters: vec![Arc::new(RateLimiter::direct(quota))] }
     }
 
-    /// Creates a nested rate limiter whose usage also counts against this limiter, and that gets at most half of its rate and
-    /// burst. The remaining burst lets a few deliveries pass without waiting. The cap is needed because limiters are not fair,
-    /// so one of two lanes could take nearly everything.
+    /// Creates a rate limiter with half of this limiter's rate and burst. Its usage also counts against this limiter, whose
+    /// other half of the burst lets a few deliveries pass without waiting. The cap is needed because limiters are not fair, so
+    /// one of two senders could take nearly everything.
     pub(super) fn half(&self) -> Self {
         let burst = NonZeroU32::new(self.quota.burst_size().get() / 2).unwrap_or(NonZeroU32::MIN);
         let slower = Quota::with_period(self.quota.replenish_interval() * 2).unwrap_or(self.quota);

@@ -36,8 +36,8 @@ pub(super) struct KeyFailures {
 }
 
 impl Lane {
-    /// Returns whether the partner failed on the pending delivery for this partition key, possibly because of that delivery's
-    /// content.
+    /// Returns whether this partition key is marked as suspect. A key is marked when the partner fails on its pending delivery
+    /// with an error that the delivery's content may have caused.
     pub fn is_suspect(&self, key: &PartitionKey) -> bool {
         self.lock_suspects().contains_key(key)
     }
@@ -46,9 +46,10 @@ impl Lane {
         self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Updates the failure counts of the partition keys in the request `chunk`. Returns the error with which to dead-letter the
-    /// request's deliveries once they have failed too often while the partner accepted others, and otherwise `None`.
-    /// `was_healthy` says whether the previous request succeeded.
+    /// Updates the failure count of each partition key in `chunk` from the `outcomes` of sending it. Returns the error with
+    /// which to dead-letter `chunk` once all its keys have failed `MAX_ISOLATED_FAILURES` times, and otherwise `None`. A
+    /// failure counts towards that limit only if the previous request succeeded (`was_healthy`) and the partner did not answer
+    /// "busy".
     pub(super) fn track_failures(&self, chunk: &[Delivery], outcomes: &[Outcome], was_healthy: bool) -> Option<Fault> {
         let mut suspects = self.lock_suspects();
         for (delivery, _) in chunk.iter().zip(outcomes).filter(|(_, outcome)| !matches!(outcome, Outcome::Unavailable { .. })) {

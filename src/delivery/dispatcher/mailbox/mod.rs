@@ -135,7 +135,7 @@ pub fn original_delivery_id(id: &str) -> &str {
     id.split('~').next().unwrap_or(id)
 }
 
-/// Formats the receipt that the ledger stores for a mailbox entry.
+/// Returns the receipt text, such as `cursor 42`, that the audit log stores for a delivery to a mailbox.
 pub(super) fn receipt(cursor: i64) -> String {
     format!("cursor {cursor}")
 }
@@ -178,8 +178,9 @@ impl Target for Mailbox {
         }
     }
 
-    /// Returns up to the router's batch size, so that delivery keeps up. A batch that does not fit into the mailbox is rejected
-    /// as a whole, so the size is limited to a small part of a large mailbox, and never exceeds the capacity.
+    /// Returns how many deliveries to append to the mailbox at once: 1/32 of its capacity, clamped to between 256 and 2,048,
+    /// and never more than the capacity. The upper bound is the router's batch size, so that delivery keeps up. The share is
+    /// small because a batch that does not fit is rejected as a whole.
     fn batch_size(&self) -> usize {
         let capacity = (self.capacity as usize).max(1);
         (capacity / 32).clamp(256, 2_048).min(capacity)

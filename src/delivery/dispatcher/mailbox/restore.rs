@@ -6,8 +6,9 @@ use db::{Error, Store};
 /// The number of mailbox deliveries moved per statement.
 const STEP: i64 = 10_000;
 
-/// Notes in the database that it was restored from a backup, and shifts the cursors of unacknowledged mailbox entries beyond
-/// any that were issued after the backup. Returns the number of entries shifted. Safe to repeat.
+/// Records that the database was restored from a backup, and renumbers the unacknowledged mailbox entries. Their new cursors
+/// are higher than any that partners received between the backup and the restore. Returns the number of entries renumbered.
+/// Safe to repeat.
 ///
 /// # Errors
 /// The database failed. Nothing was changed.

@@ -32,7 +32,7 @@ impl BatchMember {
         self.0.str(0)
     }
 
-    /// Returns the number of members that the batch was stored with.
+    /// Returns how many deliveries this member's webhook batch contained when the batch was stored.
     pub fn batch_size(&self) -> usize {
         usize::try_from(self.0.int(1)).unwrap_or_default()
     }
@@ -152,12 +152,12 @@ pub async fn next_partner_with_copies(store: &Store, after: &str) -> Result<Opti
     Ok(store.read(sql, &[after.into()]).await?.pop().map(|row| row.text(0)))
 }
 
-/// Deletes about `batch` of the oldest message copies kept for a partner's resends, among those stored before `before` (Unix
-/// milliseconds). Returns the number deleted.
+/// Deletes about `batch` of the oldest message copies kept for a partner's resends, among those stored before `before`. Returns
+/// the number deleted. Times are Unix milliseconds.
 ///
-/// Copies stored since `requested_before` stay while a copy with the same timestamp has an open resend, because its bytes may
-/// be stored in another row of its batch. The SQL gives a time range, for which PostgreSQL uses the index. With one unknown
-/// bound it would scan the table.
+/// An open resend request protects its copy and all copies with the same timestamp, because one of those rows may hold its
+/// bytes. Copies stored before `requested_before` are not protected. The SQL gives a time range, for which PostgreSQL uses the
+/// index. With one unknown bound it would scan the table.
 pub async fn delete_oldest_copies(
     store: &Store,
     partner: &str,

@@ -66,8 +66,8 @@ pub async fn acknowledged_cursor(store: &Store, partner: &str) -> Result<i64, Er
     Ok(rows.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns the last cursor issued in a partner's mailbox. Without a mailbox, returns the time of the latest database restore,
-/// at which new cursors start, or 0 if there was no restore.
+/// Returns the last cursor issued in a partner's mailbox. If the partner has no mailbox yet, returns the value after which its
+/// cursors will start: the time of the latest database restore, or 0 if there was no restore.
 pub async fn last_cursor(store: &Store, partner: &str) -> Result<i64, Error> {
     let sql = "SELECT COALESCE((SELECT cursor FROM mailbox_head WHERE partner = $1), (SELECT MAX(at) FROM restored), 0)";
     Ok(store.read(sql, &[partner.into()]).await?.first().map_or(0, |row| row.int(0)))
@@ -216,7 +216,8 @@ pub struct PickupBacklog {
     pub fetched: i64,
 }
 
-/// Returns the backlog of every mailbox.
+/// Returns, for each partner's mailbox, the numbers of unacknowledged and acknowledged entries, and when the oldest
+/// unacknowledged entry was stored (0 if there is none).
 ///
 /// # Errors
 /// The database failed.

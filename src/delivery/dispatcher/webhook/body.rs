@@ -10,7 +10,8 @@ use serde_json::{Map, Value};
 
 use files::json::status::{self, Status};
 
-/// Whether a JSON body reports a failure in a conventional way. An array holds one result for each event of a batch.
+/// Returns whether a partner's JSON response body reports a failure through a flag, result code or message, such as
+/// `{"success": false}`. An array holds one result for each event of a batch, and counts as a failure if any result does.
 pub fn reports_failure(body: &[u8]) -> bool {
     match parse(body) {
         Value::Array(results) => results.iter().any(|result| Status::of(result).is_failure()),

@@ -56,7 +56,8 @@ const BATCH_MEDIA_TYPE: &str = "application/cloudevents-batch+json";
 /// Largest body of a request with several events; one event alone may be larger.
 const MAX_BATCH_BYTES: usize = 1 << 20;
 
-/// The `Content-Type` of a call. It names the charset, because a servlet would otherwise read the body as Latin-1.
+/// Returns the `Content-Type` header of a webhook request: `media_type` followed by `; charset=utf-8`. Without the charset, a
+/// Java servlet would read the body as Latin-1.
 pub fn content_type(media_type: &'static str) -> HeaderValue {
     HeaderValue::from_str(&format!("{media_type}; charset=utf-8")).unwrap_or_else(|_| HeaderValue::from_static(media_type))
 }
@@ -106,14 +107,16 @@ impl Webhook {
         matches!(self.client.check_connectivity().await, Err(egress::Error::Untrusted))
     }
 
-    /// Sets the endpoint name used in `v2a` signatures.
+    /// Makes this webhook's Ed25519 keys also produce Standard Webhooks `v2a` signatures, which cover the name `endpoint` as
+    /// well as the message.
     #[must_use]
     pub fn for_endpoint(mut self, endpoint: &str) -> Self {
         self.signer = self.signer.for_endpoint(endpoint);
         self
     }
 
-    /// Sets the partner-specific URL prefix of `dataschema` with which later events are serialized.
+    /// Sets the partner-specific URL prefix of the CloudEvents `dataschema` attribute for the events that this webhook sends
+    /// from now on.
     pub fn set_attributes(&self, attributes: Attributes) {
         *self.attributes.write().unwrap_or_else(PoisonError::into_inner) = attributes;
     }

@@ -32,9 +32,9 @@ impl RetentionProperty {
         self.text.is_some() && (self.parsed.is_none() || self.parsed < self.intended_duration())
     }
 
-    /// Returns the text to write to this retention property, or `None` to leave it. The period becomes `wanted` if the
-    /// configuration sets a retention (`is_set`) or the property still has the hub's old default `former`. Otherwise a value
-    /// that the Delta library misreads is rewritten in a syntax that it knows.
+    /// Returns the new text for this Delta retention property, or `None` if it needs no change. The period becomes `wanted` if
+    /// the configuration sets a retention (`is_set`), or if the property still has the hub's old default `former`. Otherwise
+    /// the period is kept, and is only reworded if the Delta library would misread its syntax.
     fn change(&self, former: Duration, wanted: Duration, is_set: bool) -> Option<String> {
         if is_set || self.text == Some(interval(former)) {
             return (self.parsed != Some(wanted)).then(|| interval(wanted));

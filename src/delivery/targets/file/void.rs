@@ -37,7 +37,8 @@ impl FileTarget {
         Ok(())
     }
 
-    /// Returns whether a file contains a record that the current agreements no longer permit as it is.
+    /// Returns whether the delivery file `bytes` must not be sent as it is. That is so if it contains an invalid event, or a
+    /// record that today's sharing agreements forbid or allow only in reduced form.
     pub(super) fn is_outdated(&self, bytes: &[u8]) -> bool {
         let permit = |event: &Event| self.hub.agreements.permit(&self.partner.as_str().into(), event, clock::today());
         events(bytes).any(|event| !matches!(event.as_ref().map(permit), Some(Ok(None))))
@@ -88,7 +89,8 @@ impl FileTarget {
     }
 }
 
-/// Parses the JSON lines of a file as events. Yields `None` for a JSON object that is not a valid event.
+/// Parses each line of a delivery file as an event, with its `id` converted back to the hub's stored form and its `sequence`
+/// set to 0. Skips lines that are not JSON objects, and yields `None` for an object that is not a valid event.
 fn events(bytes: &[u8]) -> impl Iterator<Item = Option<Event>> {
     bytes.split(|byte| *byte == b'\n').filter_map(|line| {
         let Ok(Value::Object(mut event)) = serde_json::from_slice(line) else { return None };

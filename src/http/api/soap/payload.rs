@@ -87,9 +87,9 @@ fn request(payload: &str) -> Result<Map<String, Value>, Fault> {
     }
 }
 
-/// Converts the children of an XML element into settlement API fields. A child that is not a single string is skipped, unless
-/// omitting it would change an amount or select a default. Such a child is passed on as a list for the settlement API to
-/// validate.
+/// Converts the children of an XML element into settlement API fields with snake_case names. A child that is not plain text,
+/// such as a nested element, is normally skipped. If omitting it would change an amount or make a default apply, its values are
+/// passed on as a list for the settlement API to validate.
 fn fields(element: &Map<String, Value>) -> Map<String, Value> {
     let mut fields = Map::new();
     for (name, value) in element.iter().filter(|(name, _)| !name.starts_with('@')) {
@@ -139,8 +139,8 @@ fn field(name: &str, value: &Value) -> Option<Value> {
     }
 }
 
-/// Returns whether an element's text alone would be misleading: an attribute names a unit other than yuan, or the numbers are
-/// in child elements.
+/// Returns whether `text`, the text content of the XML `element`, must not be taken as its value. That is so if an attribute
+/// names a unit other than yuan, or if `text` has no nonzero digit but a child element does.
 fn text_is_misleading(element: &Value, text: &str) -> bool {
     element.as_object().into_iter().flatten().any(|(name, value)| match name.strip_prefix('@') {
         Some(attribute) => is_other_than_yuan(attribute, value.as_str().unwrap_or_default()),
@@ -148,8 +148,9 @@ fn text_is_misleading(element: &Value, text: &str) -> bool {
     })
 }
 
-/// Extracts the nonzero values of an XML element that is repeated, has child elements, or has its value in an attribute.
-/// Returns them as a list, or `None` if there are none. Repeats that agree become one value, except for payments.
+/// Extracts the strings with a nonzero digit from the XML element `name`, which is repeated, has child elements, or has its
+/// value in an attribute. Returns them as a list, or `None` if there are none. Repeats that agree become one value for
+/// `admit_date` and the `DEFAULTED_FIELDS`. Other repeats stay separate, because they may be separate payments.
 fn complex_value(name: &str, value: &Value) -> Option<Value> {
     let found = figures(value);
     // Repeated payment elements may be separate payments, so they are never merged.
@@ -173,8 +174,8 @@ fn merge_values(one: Value, other: Value) -> Value {
     }
 }
 
-/// Collects the strings in an element that contain a nonzero digit. Attributes usually describe formatting, so they count
-/// only if they start with a number.
+/// Collects the strings that contain a nonzero digit, at any depth of a parsed XML element: `12.50` is kept, but `0.00` is not.
+/// Attributes usually describe formatting, so they count only if they start with a number.
 fn figures(value: &Value) -> Vec<Value> {
     let is_number = |value: &Value| {
         value
@@ -191,7 +192,8 @@ fn figures(value: &Value) -> Vec<Value> {
     }
 }
 
-/// Collects the nonzero values found under any of `names` at any depth inside an element.
+/// Searches a parsed XML element, at any depth, for elements and attributes whose name in snake_case is in `names`. Returns
+/// their strings that contain a nonzero digit.
 fn inside(value: &Value, names: &[&str]) -> Vec<Value> {
     let of = |(name, one): (&String, &Value)| {
         if names.contains(&snake(name.trim_start_matches('@')).as_str()) { figures(one) } else { inside(one, names) }

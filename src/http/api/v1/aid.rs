@@ -149,7 +149,8 @@ pub(super) async fn check_visit_unchanged(api: &Api, caller: &Caller, bytes: &[u
     Err(Problem::from(CONFLICT).detail("the visit has since been cancelled or registered: retry with a new Idempotency-Key"))
 }
 
-/// Maps a path parameter name to the field name that `call` expects.
+/// Returns the settlement API field that the URL path parameter `name` fills. `id` becomes `visit_no` for `Cancel`,
+/// `clearing_no` for `Confirm`, and `settle_no` for other calls. Other names are unchanged.
 fn field(call: InstitutionCall, name: &str) -> &str {
     match (name, call) {
         ("id", InstitutionCall::Cancel) => "visit_no",
@@ -165,9 +166,9 @@ pub(crate) fn may_settle(api: &Api, slug: &str) -> Result<(), Problem> {
     if may { Ok(()) } else { Err(Problem::from(NOT_ALLOWED).detail("your partner file does not allow settlement")) }
 }
 
-/// Determines which hospital or pharmacy a request acts for, and removes the `institution` field from `fields`. An
-/// institution's key acts only for that institution. A partner's key acts for any of the partner's `codes`, and must name one
-/// if there are several.
+/// Determines which hospital or pharmacy a request acts for, and removes the `institution` field from `fields`. A request
+/// signed with an institution's key acts only for that institution. One signed with a partner's key may act for any institution
+/// under `codes` in the partner file, and must set `institution` if there are several.
 fn resolve_institution(api: &Api, caller: &Caller, fields: &mut Map<String, Value>) -> Result<institution_api::Caller, Problem> {
     let codes = api.hub.agreements.partner(caller.slug()).map_or(&[][..], |partner| &partner.codes);
     let allowed: Vec<&str> = match caller.institution_code() {
@@ -198,8 +199,8 @@ pub(crate) fn settlement_caller(api: &Api, institution: String, partner: String)
     institution_api::Caller { institution, partner, persons_per_day }
 }
 
-/// Parses a request body as a strict JSON object, which rejects ambiguous numbers and keys. An empty or `null` body gives an
-/// empty object.
+/// Parses a request body as a JSON object, rejecting duplicate keys and numbers that would lose digits. An empty or `null` body
+/// gives an empty object. The fields `institution` and `till` are dropped if they are null.
 fn parse_body(bytes: &[u8]) -> Result<Map<String, Value>, Problem> {
     if bytes.is_empty() {
         return Ok(Map::new());

@@ -71,8 +71,9 @@ pub async fn show(
     Ok(Reply::ok(to_wire(&response)?))
 }
 
-/// Returns how many leading digits of administrative division codes the agreement discloses, through its delivered events or
-/// the divisions it names. Returns `None` if `division` is outside the agreement or has more digits than that.
+/// Returns how many leading digits of administrative division codes the partner may see under `agreement`. More digits identify
+/// smaller areas. This is the most that its delivered events, or a division that it lists and that contains `division`, already
+/// reveal. Returns `None` if `division` is outside the agreement or has more digits than that.
 fn disclosed_digits(agreement: &Agreement, division: &str) -> Option<usize> {
     let named = agreement.divisions.iter().filter(|named| division.starts_with(named.as_str())).map(String::len).max()?;
     let in_field = match agreement.fields.get("division_code") {

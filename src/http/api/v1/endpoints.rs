@@ -61,8 +61,9 @@ fn default_endpoint(partner: &Partner) -> wire::Endpoint {
     wire::Endpoint { id: DEFAULT_ENDPOINT.to_owned(), kind: kind.to_owned(), url, state: "active".to_owned(), public_keys: keys }
 }
 
-/// Returns the state of a webhook that the partner registered. Returns `suspended` if the partner's configuration no longer
-/// allows the URL, or no longer uses a mailbox, the only transport that a registered webhook can replace.
+/// Returns the state to show for a webhook that the partner registered: its stored state, or `suspended` if the hub will not
+/// call it. That happens if the partner's configuration no longer allows the URL, or no longer uses a mailbox, the only
+/// transport that a registered webhook can replace.
 fn state<'r>(partner: &Partner, endpoint: &'r RegisteredEndpoint) -> &'r str {
     let Partner { endpoint_networks: networks, transport, .. } = partner;
     let is_called =
@@ -194,8 +195,9 @@ pub async fn remove(
     Ok(NoContent)
 }
 
-/// Returns the time at which a replay of the partner's deliveries in `from..to` must stop, and the next replay must start, to
-/// respect [`MAX_REPLAYED`]. Returns `None` if one replay covers the range. Times are Unix milliseconds.
+/// Returns where to split a replay of the partner's deliveries in `from..to`: at the next whole second after the first
+/// [`MAX_REPLAYED`] deliveries. This replay stops there, and the next one starts there. Returns `None` if no deliveries remain
+/// after that. Times are Unix milliseconds.
 async fn next_replay_start(store: &Store, partner: &str, from: i64, to: i64) -> Result<Option<i64>, db::Error> {
     let Some(last) = nth_copy_time(store, partner, from, to, MAX_REPLAYED - 1).await? else { return Ok(None) };
     let rest = (last.div_euclid(1000) + 1) * 1000;

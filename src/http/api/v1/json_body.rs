@@ -61,7 +61,8 @@ pub(super) fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
     }
 }
 
-/// Parses a body as strict JSON, which rejects ambiguous keys and numbers.
+/// Parses a request body as strict JSON, which rejects input that parsers disagree on, such as duplicate keys and numbers that
+/// would lose digits. Only the first error is reported.
 pub(super) fn strict(bytes: &[u8]) -> Result<Value, Problem> {
     json::strict(text(bytes)?.as_bytes(), &json::Limits::default())
         .map_err(|faults| faults.into_iter().next().map_or_else(|| BODY.into(), problem))

@@ -23,8 +23,9 @@ use model::clock;
 /// Maximum time, in milliseconds, by which the clock of a department or platform may be ahead.
 pub(super) const MAX_CLOCK_AHEAD_MS: i64 = 300_000;
 
-/// Converts a community services error into a problem response. The `expected` text is safe to include: it names allowed
-/// steps and locations, never data values.
+/// Converts an error from handling a citizen's service request into an HTTP problem response. An unknown request gives 404, and
+/// an error code that the API does not list is reported as unavailable. The error's `expected` text is safe to include: it
+/// names allowed steps and locations, never data values.
 pub(super) fn to_problem(fault: Fault) -> Problem {
     if [NO_MATTER, NO_REQUEST].contains(&fault.code) {
         return NOT_FOUND.into();

@@ -26,8 +26,9 @@ impl<T: Serialize> Reply<T> {
         Self { status, headers: HeaderMap::new(), body: json!(body), documented_as: PhantomData }
     }
 
-    /// Sends a service's JSON unchanged. The service may already have committed a payment, so a body that differs from `T` must
-    /// not turn its result into an error. Debug builds check that it does not differ.
+    /// Builds a reply that sends `body`, the JSON from an internal service, without converting it to the documented type `T`.
+    /// The service may already have committed a payment, so a mismatch with `T` must not turn its result into an error. Debug
+    /// builds assert that it matches.
     pub(super) fn from_service(status: StatusCode, body: Value) -> Self
     where
         T: DeserializeOwned,

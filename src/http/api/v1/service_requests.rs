@@ -119,14 +119,16 @@ fn event(api: &Api, caller: &Caller, mut record: Map<String, Value>) -> Result<E
 /// Returns the record key for a service request number: the number itself, prefixed with `request:` if it starts with a
 /// resident ID number.
 ///
-/// The caller chooses the number and sees the resulting event subject. Without the prefix it could obtain the keyed hash of a
-/// citizen's ID number, which identifies records of other systems whose agreements withhold that number.
+/// The caller chooses the number and later sees the key's keyed hash as the event subject. Without the prefix, it could submit
+/// a citizen's ID number and learn its hash. That hash identifies the citizen's records from other systems, even where
+/// agreements withhold the ID number.
 fn key(number: String) -> String {
     if number.get(..18).is_some_and(|start| ResidentId::parse(start).is_ok()) { format!("request:{number}") } else { number }
 }
 
-/// Returns the source system, among the calling partner's configured `codes`, that the service request `number` belongs to. If
-/// several partners share a system, the number's prefix must be the caller's too. Fails if no code matches.
+/// Returns the source system under which the calling partner may submit the service request `number`, chosen from `codes` in
+/// its partner file. A code is `<system>` or `<system>/<number prefix>`. If several partners match, the longest code wins.
+/// Fails unless the number belongs to the caller.
 fn system(api: &Api, caller: &Caller, number: &str) -> Result<String, Problem> {
     let partner = api.hub.agreements.partner(&caller.partner);
     let is_callers = |code: &&String| {

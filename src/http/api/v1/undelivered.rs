@@ -55,7 +55,8 @@ async fn list_dead_letters(api: &Api, caller: &Caller, state: &str, page: &page:
     Ok(DeliveryList { deliveries: shown.iter().map(|row| dead_letter_body(caller, row)).collect(), next, queued: None })
 }
 
-/// Converts a dead letter into the delivery shown to the partner.
+/// Converts a dead letter into the API's description of a failed delivery to the calling partner. Its state is `refused` if the
+/// partner rejected it, and `parked` for any other cause.
 fn dead_letter_body(caller: &Caller, row: &FailedDelivery) -> Delivery {
     let state = if row.code == REFUSED.to_string() { "refused" } else { "parked" };
     Delivery {

@@ -105,7 +105,7 @@ pub struct ChineseText {
     pub hint: String,
 }
 
-/// Returns the default `id_type`: a resident identity card.
+/// Returns `01`, the `id_type` code of a resident identity card, which is that field's default.
 pub(super) fn resident_card() -> String {
     "01".to_owned()
 }

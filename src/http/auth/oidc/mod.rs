@@ -180,11 +180,11 @@ impl Provider {
         Ok(CompletedLogin { user: self.mapping.to_user(&claims), origin, page: login.page, token, sid })
     }
 
-    /// Adds the name, role and division claims that the ID token lacks, from the userinfo endpoint and then from the access
-    /// token if the provider signed it. A claim that is not found grants nothing.
+    /// Adds the name, role and division claims that the ID token's `claims` lack. Takes them from the userinfo endpoint, and
+    /// then from the access token if the provider signed it. A claim that is not found grants nothing.
     ///
-    /// If the account depends on userinfo and that request fails, returns a provider error. Treating it as a denial would end
-    /// the user's sessions.
+    /// If the userinfo request fails and the other claims give no account, returns that provider error. Treating it as a denial
+    /// would end the user's sessions.
     async fn complete(&self, claims: &mut Value, access_token: &str) -> Result<(), Fault> {
         if access_token.is_empty() || self.mapping.has_required_claims(claims) {
             return Ok(());

@@ -58,9 +58,9 @@ pub(super) struct TokenResponse {
 const CLAIM_SCOPES: [&str; 3] = ["email", "groups", "roles"];
 
 impl Metadata {
-    /// Returns the space-separated OIDC scopes to request: `openid`, `profile`, and the optional scopes that the provider
-    /// supports, since it would reject others. `groups` is requested only if `claims` contains it, because Keycloak lists the
-    /// scopes of all its clients and not every client has `groups`.
+    /// Returns the space-separated OIDC scopes to request: `openid`, `profile`, and those of `CLAIM_SCOPES` that the provider
+    /// supports, since it would reject others. `groups` is requested only if it is in `claims`, the names of the claims that
+    /// the hub needs. Keycloak lists the scopes of all its clients, and not every client has `groups`.
     pub fn scopes(&self, claims: &[&str]) -> String {
         let needed = CLAIM_SCOPES.into_iter().filter(|scope| *scope != "groups" || claims.contains(scope));
         let supported = needed.filter(|scope| self.scopes_supported.iter().any(|supported| supported == scope));

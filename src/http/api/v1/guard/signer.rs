@@ -51,8 +51,8 @@ pub(super) async fn authenticate(api: &Api, parts: &Parts, body: &[u8]) -> Resul
     Err(problem.unwrap_or_else(|| NOT_COVERED.into()))
 }
 
-/// Guesses the scheme that the client signed: `http` for loopback hosts, otherwise `https`. A right guess saves a second
-/// verification.
+/// Guesses the URL scheme that the client's request signature covers, from the request's host `authority`: `http` for loopback
+/// hosts, otherwise `https`. A right guess saves verifying the signature again with the other scheme.
 fn likely_scheme(authority: &str) -> &'static str {
     let is_loopback = ["127.", "localhost", "[::1]"].iter().any(|host| authority.starts_with(host));
     if is_loopback { "http" } else { "https" }
