@@ -167,8 +167,9 @@ pub fn open<R: Read + Seek>(mut input: R, limits: &Limits) -> Result<ZipArchive<
     Ok(archive)
 }
 
-/// Returns the entry count declared by the end record at offset `at` of `tail`, which starts at file offset `tail_offset`.
-/// Returns `None` if it needs a Zip64 record that is not directly before it.
+/// Returns the number of entries that a ZIP file declares in its end-of-central-directory record. `tail` is the end of the file
+/// from offset `tail_offset`, and the record starts at `tail[at]`. Returns `None` if the count is in a Zip64 record that is not
+/// directly before it.
 fn entries(tail: &[u8], at: usize, tail_offset: u64) -> Option<u64> {
     let number = |from: usize, bytes: usize| {
         tail.get(from..from + bytes).unwrap_or_default().iter().rev().fold(0, |number, byte| number << 8 | u64::from(*byte))

@@ -123,7 +123,8 @@ pub trait RowReader: Send {
     /// Returns the next row, or a [`BadRow`] if it could not be decoded.
     fn next(&mut self) -> Option<Result<DecodedRow, BadRow>>;
 
-    /// Returns the 1-based number and the name of the archive member that the last row came from.
+    /// Returns the 1-based number and the name of the file inside a ZIP archive that the last row came from. Returns `None` if
+    /// the input is not an archive.
     fn member(&self) -> Option<(u32, &str)> {
         None
     }

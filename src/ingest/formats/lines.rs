@@ -51,8 +51,8 @@ impl<'a> Lines<'a> {
         self.spare = bytes;
     }
 
-    /// Returns the next non-empty line. The fast path handles lines that are fully buffered, within the limit and terminated
-    /// by LF.
+    /// Returns the next non-empty line, or `None` at the end of the file. It is fastest for a line that is fully buffered,
+    /// within the length limit and terminated by LF.
     #[inline]
     pub fn read_nonempty(&mut self) -> std::io::Result<Option<Line>> {
         // The buffer is empty before the first line, so a byte order mark always takes the slow path.

@@ -22,7 +22,8 @@ pub(crate) fn is_name(text: &str) -> bool {
 pub struct RequiredColumns(Vec<Vec<String>>);
 
 impl RequiredColumns {
-    /// Checks that `header` has all required columns.
+    /// Checks that `header` has every column that the mapping script reads, or an alternative for it. Otherwise returns one
+    /// error with `code` per missing column, up to `MAX_HEADER_ERRORS`.
     ///
     /// # Errors
     /// Returns an error with this `code` for each missing column.

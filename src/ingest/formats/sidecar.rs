@@ -148,14 +148,14 @@ pub fn split_digest_suffix(name: &str) -> Option<(&str, &str)> {
     name.rsplit_once('.').filter(|(_, end)| end.len() == DIGEST_SUFFIX_LEN && end.bytes().all(|byte| byte.is_ascii_hexdigit()))
 }
 
-/// Splits a file name into the key that it shares with its sidecar (the lowercase stem and any archive digest suffix) and its
-/// extension. Returns `None` if the name has no extension.
+/// Splits a file name into `((lowercase stem, digest suffix), extension)`. A file and its sidecar have the same first part. The
+/// digest suffix is empty unless archiving added one to avoid a name collision. Returns `None` if the name has no extension.
 fn pair_key(name: &str) -> Option<((String, &str), &str)> {
     exact_pair_key(name).map(|((stem, digest), extension)| ((stem.to_lowercase(), digest), extension))
 }
 
-/// Splits a file name into its stem and archive digest suffix, and its extension. Unlike [`pair_key`], keeps the case of the
-/// stem.
+/// Splits a file name into `((stem, digest suffix), extension)` like [`pair_key`], but keeps the case of the stem. Returns
+/// `None` if the name has no extension.
 fn exact_pair_key(name: &str) -> Option<((String, &str), &str)> {
     let (original, digest) = split_digest_suffix(name).unwrap_or((name, ""));
     let (stem, extension) = original.rsplit_once('.')?;

@@ -51,8 +51,9 @@ impl ScriptSource {
         vec![fault.expected(format!("`.\"{name}\"`")).hint("quote field names that contain Chinese, spaces or punctuation")]
     }
 
-    /// Returns an error that points at the last script line with mistyped full-width punctuation, at or before the first syntax
-    /// error in `faults`, or `None` if there is none. After a curly quote the compiler may continue for several lines.
+    /// Returns an error for a script line with mistyped full-width punctuation, or `None` if there is no such line or no syntax
+    /// error in `faults`. It picks the last such line up to the first syntax error, because the compiler may fail only several
+    /// lines after a curly quote.
     fn full_width_typo_error(&self, faults: &[Fault]) -> Option<Fault> {
         let last = faults.iter().find(|fault| fault.message.starts_with("syntax error"))?.place.row?;
         let (row, _) = (1..=last).zip(self.text.lines()).filter(|(_, line)| is_mistyped(line)).last()?;

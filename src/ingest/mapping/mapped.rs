@@ -32,7 +32,8 @@ pub struct Mapped {
 }
 
 impl Mapped {
-    /// Returns whether `sequence` is the timestamp of `occurred_at`, as opposed to a counter of the source.
+    /// Returns whether this record's `sequence` (version number) is the timestamp of its `occurred_at`, and not a counter
+    /// supplied by the source.
     pub fn is_ordered_by_time(&self) -> bool {
         Some(self.sequence) == default_sequence(&self.occurred_at)
     }

@@ -235,8 +235,9 @@ impl Walker {
         }
     }
 
-    /// Adds to `mentions` each string literal that an input path is compared with, when `left` and `right` are the sides of a
-    /// comparison. Literals that the script itself supplies as a fallback, as in `string(.a) ?? "none"`, are ignored.
+    /// Analyzes a comparison in the script, given the possible values of its two sides. For `.status == "A"`, adds to
+    /// `mentions` that the input path `.status` is compared with `"A"`. Literals that the script itself supplies as a fallback,
+    /// as in `string(.a) ?? "none"`, are ignored.
     fn compare(&mut self, left: &AbstractValue, right: &AbstractValue) -> AbstractValue {
         for (value, other) in [(left, right), (right, left)] {
             if other.paths.is_empty() {

@@ -145,8 +145,8 @@ impl Walker<'_> {
         block.into_iter().fold(Value::default(), |_, expr| self.expr(expr))
     }
 
-    /// Collects the columns read in a script block that may or may not run, and returns the block's value. Afterwards each
-    /// variable may have its old value or its new one.
+    /// Collects the columns read in a script block that may or may not run, and returns the block's possible values.
+    /// Afterwards, the analysis assumes that each variable has either its old value or the one assigned in the block.
     fn conditional_block(&mut self, block: Vec<Node<Expr>>) -> Value {
         let ends_program = block.last().is_some_and(|last| matches!(last.inner(), Expr::Return(_) | Expr::Abort(_)));
         let before = self.variables.clone();
@@ -209,8 +209,8 @@ impl Walker<'_> {
         }
     }
 
-    /// Collects the columns read in the script expression `left || right`, and returns its value. Operands that are plain
-    /// columns are added to `alternatives` instead of each being required.
+    /// Collects the columns read in the script expression `left || right`, and returns its possible values. An operand that is
+    /// a plain column is added to `alternatives`, because a file needs only one of those columns.
     fn either(&mut self, left: Node<Expr>, right: Node<Expr>, alternatives: &mut BTreeSet<Column>) -> Value {
         let left = self.operand(left, alternatives);
         if left.truth() == Some(true) {
@@ -295,8 +295,8 @@ impl Walker<'_> {
         }
     }
 
-    /// Collects the columns read in a closure's body, and returns the body's value. The closure's last parameter is bound to
-    /// `item`, and the one before it, the index, is unknown.
+    /// Collects the columns read in the body of a script closure, and returns the body's possible values. During the analysis,
+    /// the closure's last parameter has the value `item`, and the index parameter has an unknown value.
     fn closure(&mut self, parameters: Vec<String>, mut item: Value, block: Vec<Node<Expr>>) -> Value {
         let mut shadowed = Vec::new();
         for name in parameters.into_iter().rev() {

@@ -57,8 +57,8 @@ pub struct Batch {
 }
 
 impl Batch {
-    /// Returns whether everything must be reread, because the adapter now names other columns or pages than the stored
-    /// position refers to.
+    /// Returns whether this batch asks for a reread of the whole source. A source does so when the adapter's columns or paging
+    /// options have changed, so that the stored read position no longer applies.
     pub fn requests_full_reread(&self) -> bool {
         self.reread_from.as_deref() == Some("")
     }
@@ -75,8 +75,8 @@ pub struct FirstRead {
 }
 
 impl FirstRead {
-    /// Returns the time that mapping scripts see when this file is reread: the time of its first read, capped at now. With
-    /// today's date, its rows would overwrite all later changes and deletions.
+    /// Returns the time that mapping scripts see as the current time when this file is reread. It is the time of the file's
+    /// first read, capped at now. If scripts saw today's date, the old rows would overwrite all later changes and deletions.
     pub fn clock(self) -> OffsetDateTime {
         let now = clock::now();
         let first_read = OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.at) * 1_000_000);

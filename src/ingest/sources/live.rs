@@ -137,8 +137,8 @@ fn shown_path(typed: &str, url: &Url, env: &BTreeMap<String, String>) -> String 
     format!("{}{path}", base.as_ref().map_or("", |base| base.path().trim_end_matches('/')))
 }
 
-/// Builds the `path` option of a draft adapter from `base_path` and those query parameters of the URL `address` that remain in
-/// the `inferred` path, keeping `${…}` variables unexpanded.
+/// Builds the `path` option of a draft adapter: `base_path` plus the query parameters that the `inferred` path has. If the
+/// typed URL `address` uses `${…}` variables, the parameters are copied from it, so that the variables stay unexpanded.
 fn with_variables(inferred: &str, base_path: &str, address: &str) -> String {
     let (kept, (_, typed)) = (inferred.split_once('?').map_or("", |(_, query)| query), path_and_query(address));
     let name = |pair: &str| form_urlencoded::parse(pair.as_bytes()).next().map(|(name, _)| name.into_owned());

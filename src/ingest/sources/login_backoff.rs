@@ -100,8 +100,9 @@ pub(super) struct Account {
 }
 
 impl Account {
-    /// Returns the account for these credentials. `user` is shown in errors unless it is empty. `login` holds the server and
-    /// the secret, so corrected credentials are a new account and are tried at once.
+    /// Returns the account for these credentials, whose login backoff is shared across the process. `login` holds the server
+    /// and the secret, so corrected credentials are a new account and are tried at once. `user` is shown in errors unless it is
+    /// empty. `is_rejection` recognizes errors that mean a rejected login.
     pub(super) fn new(user: &str, login: &[&str], is_rejection: IsLoginRejection) -> Self {
         let name = hex::encode(Sha256::digest(format!("{user:?} {login:?}")));
         let new = |name: &String| Arc::new(AccountState { name: name.clone(), ..AccountState::default() });
@@ -119,7 +120,8 @@ impl Account {
         }
     }
 
-    /// Switches to the backoff schedule for key authentication.
+    /// Returns this account with the backoff delays for rejected key logins (`KEY_BACKOFF_MINUTES`), instead of those for
+    /// passwords.
     pub(super) fn with_key(self) -> Self {
         Self { backoff_minutes: KEY_BACKOFF_MINUTES, ..self }
     }

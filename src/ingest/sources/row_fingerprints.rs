@@ -22,8 +22,8 @@ pub struct RowFingerprints {
 }
 
 impl RowFingerprints {
-    /// Prepares for a new page of rows, or several consecutive pages: forgets the previous row, and all fingerprints if there
-    /// are too many. The next poll collects them again.
+    /// Prepares change detection for a new page of rows, or a run of consecutive pages, by forgetting which row was seen last.
+    /// Also clears all stored content fingerprints if there are too many. The next poll then collects them again.
     pub fn start_page(&mut self) {
         self.previous_row = None;
         if self.last.len() > 4 * CAPACITY {
@@ -31,8 +31,9 @@ impl RowFingerprints {
         }
     }
 
-    /// Stores a row's content fingerprint, and returns whether it differs from the last one seen for the same watermark and
-    /// key. An unseen row gives `false`. Of consecutive rows with the same watermark and key, only the first counts.
+    /// Stores a row's content fingerprint, and returns whether it differs from the one stored for the same watermark and key.
+    /// Returns `false` for a row not seen before. A row with the same watermark and key as the previous call is ignored, and
+    /// also gives `false`.
     pub fn has_changed(&mut self, watermark: &str, key: &[String], fingerprint: u64) -> bool {
         let row = FxBuildHasher.hash_one((watermark, key));
         self.previous_row.replace(row) != Some(row) && self.last.insert(row, fingerprint).is_some_and(|last| last != fingerprint)

@@ -68,7 +68,8 @@ fn expand(name: &str, text: &str, env: &BTreeMap<String, String>, faults: &mut V
     Value::String(expanded + rest)
 }
 
-/// Reads a mounted secret file, without trailing line breaks.
+/// Returns the content of the secret file at `path` as a string, without trailing line breaks. If the file cannot be read, adds
+/// an error about the option `name` to `faults` and returns an empty string.
 fn from_file(name: &str, path: &str, faults: &mut Vec<Fault>) -> Value {
     match files::text_file::read(path) {
         Ok(text) => Value::String(text.trim_end_matches(['\r', '\n']).to_owned()),

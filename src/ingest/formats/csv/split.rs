@@ -62,7 +62,9 @@ impl<'a> Splitter<'a> {
         Ok(fields)
     }
 
-    /// Returns whether a row with the wrong field count differs only in empty trailing fields, which spreadsheets omit or add.
+    /// Returns whether a CSV row with too many or too few fields can still be accepted, because spreadsheets omit or add empty
+    /// trailing fields. Shifted, truncated and split rows are not accepted, and the check may read one record ahead.
+    ///
     /// `open_line` means that the file ends in this row without a line terminator.
     fn is_intact(&mut self, fields: &PackedStrings, open_line: bool) -> Result<bool, Fault> {
         let width = self.records.width;

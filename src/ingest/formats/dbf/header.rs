@@ -160,8 +160,8 @@ impl Field {
         Ok(())
     }
 
-    /// Appends this field's value to `texts` as a string. Blank values are null, except in text fields. Returns whether the
-    /// field width truncated the last character.
+    /// Appends this field's value in the DBF `record` to `texts` as a string. A blank value becomes null, except in a text
+    /// field. Returns `true` if the field ended in the middle of a multi-byte character, which is then dropped.
     ///
     /// # Errors
     /// The bytes are not valid in the charset.

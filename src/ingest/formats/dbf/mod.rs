@@ -115,8 +115,9 @@ impl Dbf {
         file.map(|file| MemoFile::open(file, self.memo_limit)).transpose()
     }
 
-    /// Renames fields to match the case of the adapter's `columns`, because programs other than FoxPro keep lowercase names.
-    /// Unlisted fields are uppercased if all of `columns` are uppercase.
+    /// Changes the letter case of DBF field names to match the adapter's `columns`, because programs other than FoxPro keep
+    /// lowercase names. Unlisted fields are uppercased if all of `columns` are uppercase. Does nothing if every column already
+    /// matches exactly.
     fn rename(&self, fields: &mut [Field]) {
         if self.columns.iter().all(|needed| fields.iter().any(|field| field.name == *needed)) {
             return;

@@ -86,8 +86,8 @@ impl RecordLayout {
         self.fields.iter().filter(|field| matches!(field.raw_bytes(line), [first, .., b' '] if *first != b' ')).map(Field::end)
     }
 
-    /// Iterates over the end offsets of the fields that are longer than `LONGEST_CODE` and have no blank in their last byte or
-    /// in the `more` bytes after it.
+    /// Iterates over the end offsets of the fields whose value may run on into the next field. Such a field is longer than
+    /// `LONGEST_CODE`, and has no blank in its last byte or in the `more` bytes after it.
     pub fn full_field_ends<'a>(&'a self, line: &'a [u8], more: usize) -> impl Iterator<Item = usize> + 'a {
         let is_filled = move |end: &usize| line.get(end - 1..end + more).is_some_and(|bytes| !bytes.contains(&b' '));
         self.fields.iter().filter(|field| field.length > LONGEST_CODE).map(Field::end).filter(is_filled)
@@ -168,8 +168,11 @@ impl Layout {
         self.records.iter().any(|record| record.role == role)
     }
 
-    /// Returns a line's record bytes if its length is right or differs only in trailing blanks, which editors strip and
-    /// transfers add. Returns `None` otherwise, or if a line of another length lacks a field used in control totals.
+    /// Returns the part of a fixed-width line that holds the record. A line of the wrong length is accepted only if it differs
+    /// in trailing blanks, which editors strip and transfers add.
+    ///
+    /// Returns `None` for any other difference, or if a line of the wrong length has a blank count or amount that the control
+    /// totals need.
     pub fn record_bytes<'a>(&self, record: &RecordLayout, line: &'a [u8]) -> Option<&'a [u8]> {
         if line.len() == self.length {
             return Some(line);
@@ -186,10 +189,11 @@ impl Layout {
         (blank && counted.all(is_present)).then_some(content)
     }
 
-    /// Returns whether a line's wrong length comes from a value that shifted later fields, and not from trailing blanks.
+    /// Returns whether a fixed-width line has the wrong length because one value shifted the later fields, and not because of
+    /// trailing blanks.
     ///
-    /// That happens if the value is padded by characters or display columns, has `?` for a rare character, or overflows its
-    /// field.
+    /// That happens if the writer padded by characters or display columns instead of bytes, wrote `?` for a rare character, or
+    /// let a value overflow its field.
     pub fn is_shifted(&self, record: &RecordLayout, line: &[u8]) -> bool {
         let content = self.content_length();
         let Ok(text) = self.charset.decode(line) else { return false };

@@ -46,7 +46,8 @@ impl LineLengthStats {
         self.exact && ((!self.short && layout.is_short(line)) || (!self.long && layout.is_long(line)))
     }
 
-    /// Returns whether a value overflows its field by the line's surplus bytes, where earlier lines had padding.
+    /// Returns whether a fixed-width line is too long because a value overflows its field. The line's surplus bytes must all
+    /// continue a field that ended in padding in earlier lines.
     ///
     /// A surplus of one byte is no evidence, because any value that fills its field touches the next.
     fn overflows_field(&self, layout: &Layout, record: &RecordLayout, line: &[u8]) -> bool {

@@ -28,8 +28,9 @@ struct DeclaredTotal {
 }
 
 impl DeclaredTotal {
-    /// Returns the total declared by the header or the trailer, whichever `role` names, or else by the other. A writer that
-    /// knows the total only at the end leaves zeros or blanks in the header, so the trailer is used then.
+    /// Returns the control total (record count or sum) that the file declares. The header's value is used if `role` is the
+    /// header and that value is a non-zero number. Otherwise the trailer's is preferred, because some writers know the total
+    /// only at the end. Returns `None` if neither declares one.
     fn for_role(&self, role: Role) -> Option<&str> {
         let (header, trailer) = (self.header.as_deref(), self.trailer.as_deref());
         let is_nonzero = header.and_then(|text| text.parse::<Decimal>().ok()).is_some_and(|figure| !figure.is_zero());

@@ -74,10 +74,10 @@ fn number(value: f64, kind: ColumnKind, is_1904: bool) -> Result<String, Fault> 
     Ok(shown)
 }
 
-/// Returns whether a number is meant as a date serial.
+/// Returns whether a number in a date column is an Excel date serial (a count of days).
 ///
-/// 2017.7, 201707 and 170703 are typed dates, and not days in 1905, 2452 or 2367. The serials of 1900-01-01, 2999-12-31 and
-/// 9999-12-31 are accepted, because they stand for "no date" and "no end".
+/// 2017.7, 201707 and 170703 are not: someone typed the date's digits, and did not mean a day in 1905, 2452 or 2367. The
+/// serials of 1900-01-01, 2999-12-31 and 9999-12-31 are accepted, because they stand for "no date" and "no end".
 fn is_date_serial(serial: f64) -> bool {
     let is_typed = (1900.0..2100.0).contains(&serial) || (120_000.0..400_000.0).contains(&serial);
     (0.0..END_OF_TIME).contains(&serial) && !is_typed

@@ -20,8 +20,9 @@ use errors::Fault;
 /// Maximum row length in bytes.
 const ROW_BYTES: usize = 1 << 20;
 
-/// Parses tab- or comma-separated text as one table. Returns an empty list if it has only one column. Without the workbook
-/// options `plan`, the header is unknown and field counts are not checked.
+/// Parses tab- or comma-separated text into a list of one table, or an empty list if the text has only one column. `plan` is
+/// used to find the header row, against which the field counts of later rows are checked. If `plan` is `None`, they are not
+/// checked.
 ///
 /// # Errors
 /// The text exceeds the workbook limits, or its header names a column twice.

@@ -23,8 +23,8 @@ impl SpecialFormat {
     }
 }
 
-/// Returns a cell's value as its Excel number format intends: a code padded with leading zeros, or a plain number that
-/// `calamine` took for a date. Other values are unchanged.
+/// Corrects a cell's value according to its Excel number format. With a format such as `000000`, 123 becomes the string
+/// `000123`. A number that `calamine` mistook for a date becomes a number again. Other values are unchanged.
 pub fn apply_format<'a>(value: DataRef<'a>, format: Option<&Arc<SpecialFormat>>) -> DataRef<'a> {
     match (format.map(Arc::as_ref), value) {
         (Some(SpecialFormat::Code(zeros)), value) => zeros.format_value(&value).map_or(value, DataRef::String),
@@ -33,8 +33,8 @@ pub fn apply_format<'a>(value: DataRef<'a>, format: Option<&Arc<SpecialFormat>>)
     }
 }
 
-/// Returns whether `calamine` would wrongly take an Excel number format for a date format, because its date letters are only
-/// era codes or are next to the digits of an amount.
+/// Returns whether `calamine` would mistake an Excel number format for a date format. That happens if the format's only date
+/// letters are the era codes `b`, `e` and `g`, or if it has date letters together with amount digits such as `#` or `0.0`.
 fn is_mistaken_for_a_date(format: &str) -> bool {
     let symbols = ["e+", "e-", "general"].iter().fold(format_symbols(format), |symbols, token| symbols.replace(token, ""));
     let is_amount = (symbols.contains('#') || symbols.contains("0.0")) && !symbols.contains("yy");

@@ -62,7 +62,8 @@ impl HeaderSearch {
         Ok(None)
     }
 
-    /// Returns the errors for a sheet without a header, one per missing column.
+    /// Returns the errors for a sheet in which no header row was found. There is one error for each of the adapter's columns
+    /// that the best-matching row lacks, up to 20.
     pub fn missing_column_errors(&self, plan: &WorkbookOptions) -> Vec<Fault> {
         let missing = plan.columns.iter().filter(|wanted| !self.closest.contains(wanted));
         let near: Vec<&str> = self.closest.iter().map(String::as_str).filter(|name| is_name(name)).collect();
@@ -99,8 +100,8 @@ pub fn require_unique(plan: &WorkbookOptions, number: u32, names: HeaderColumns)
     Err(fault.at_column(if plan.columns.contains(name) { name.clone() } else { (index + 1).to_string() }))
 }
 
-/// Combines a header of two or three lines into column names. Returns `None` unless the first column is named in a line above
-/// `current`.
+/// Combines a sheet header that spans two or three rows into column indexes and names. The arguments are consecutive rows, from
+/// top to bottom. Returns `None` unless the header rows above name a column to the left of the first name in `current`.
 pub fn combine_lines(upper: &Line, middle: &Line, current: &Line) -> Option<HeaderColumns> {
     let is_lower = |above: &Line, line: &Line| above.first().zip(line.first()).is_some_and(|(above, line)| above.0 < line.0);
     let above = if is_lower(upper, middle) { qualify_duplicates(upper, middle) } else { middle.to_vec() };

@@ -51,8 +51,8 @@ impl Table {
     }
 }
 
-/// Parses the tables of an HTML or SpreadsheetML document, in the order in which they end, omitting those without rows or a
-/// sheet name. Fails if the document is truncated or exceeds `limits`.
+/// Parses the tables of an HTML or SpreadsheetML document, in the order in which they end. A table without rows is omitted,
+/// unless it is a named sheet. Fails if the document is truncated or exceeds `limits`.
 pub fn tables(text: &str, limits: &Limits) -> Result<Vec<Table>, Fault> {
     let mut page = TableParser {
         limits,
@@ -358,15 +358,16 @@ impl TableParser<'_> {
     }
 }
 
-/// Returns the value shown by a text-like `input` element.
+/// Returns the `value` attribute of the HTML `input` tag, if its type shows text, as `text`, `number` and `date` do. Returns an
+/// empty string for other types, such as a checkbox, or if there is no value.
 fn input_value(tag: &str) -> String {
     let kind = attribute(tag, "type").unwrap_or_default().to_ascii_lowercase();
     let is_text = matches!(kind.as_str(), "" | "text" | "number" | "tel" | "email" | "date" | "month" | "time");
     attribute(tag, "value").filter(|_| is_text).map(resolve_references).unwrap_or_default()
 }
 
-/// Returns the stored number of a cell that displays it rounded, as a percentage, in 万元 or as `####`. Returns `None` for
-/// dates and codes such as `000123`, whose displayed text is the value.
+/// Returns a cell's stored `number` as a string, if the displayed text `shown` is only a formatted form of it: rounded, a
+/// percentage, in 万元 or `####`. Returns `None` if `shown` should be used as the value, as for dates and codes such as `000123`.
 fn unrounded(number: f64, shown: &str) -> Option<String> {
     // In scientific notation it is later recognized as a number with lost digits.
     if number.abs() >= 1e15 {

@@ -165,8 +165,8 @@ impl<'a> MarkCollector<'a> {
         }
     }
 
-    /// Handles a byte range of the XML part that was too long to parse: marks the enclosing cell or shared string as too long
-    /// or, outside one, adds the range to those to cut.
+    /// Handles a byte range of workbook XML that was too long to parse. Inside a cell or shared string, marks that item as too
+    /// long. Elsewhere, schedules the range for removal before `calamine` reads the workbook.
     pub fn skipped(&mut self, range: Range<u64>) {
         match &mut self.item {
             Some(item) => item.length = usize::MAX,

@@ -39,7 +39,9 @@ impl Mark {
     }
 }
 
-/// Reduces the errors for the struck-out cells of one row to a single error. `values` is the number of cells with a value.
+/// Replaces a row's errors about struck-out cells with a single error at the front of `faults`. If the row has several values
+/// and all are struck out, that error is about the whole row. Otherwise it is the first cell's error. `values` is the number of
+/// non-empty cells.
 pub fn merge_struck_out(faults: &mut Vec<Fault>, values: usize) {
     let mut struck = faults.extract_if(.., |fault| fault.code == STRUCK_OUT).collect::<Vec<_>>().into_iter();
     if struck.len() > 1 && struck.len() == values {

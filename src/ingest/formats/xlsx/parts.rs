@@ -20,8 +20,9 @@ pub struct SheetParts {
 }
 
 impl SheetParts {
-    /// Remembers the relationship id of a `sheet` element, or the target part of a worksheet's `Relationship` element.
-    /// `in_workbook_part` says that the element is in the workbook's main XML part.
+    /// Records one XML element that links a sheet to the ZIP entry with its cells. A `sheet` element gives the relationship id,
+    /// and a worksheet's `Relationship` element gives the entry for that id. `in_workbook_part` says that the element is in the
+    /// workbook's main XML file.
     pub fn record_element(&mut self, element: &BytesStart<'_>, in_workbook_part: bool) {
         let (mut id, mut target, mut is_worksheet) = (String::new(), String::new(), false);
         for attribute in element.attributes().with_checks(false).flatten() {

@@ -70,8 +70,8 @@ impl Limits {
         }
     }
 
-    /// Returns the text size in bytes above which a cell is discarded before it is loaded. At that stage its formula and
-    /// whitespace count too, so a small row limit does not apply yet.
+    /// Returns the size in bytes above which a cell's text is discarded before the workbook is loaded: the row limit, but at
+    /// least 64 KiB. The minimum is needed because at that stage the cell's formula and whitespace count too.
     pub fn cell_text(&self) -> usize {
         self.row.max(64 * 1024)
     }

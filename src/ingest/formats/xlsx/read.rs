@@ -89,7 +89,7 @@ pub fn index_of(sheets: &[calamine::Sheet], name: &str) -> usize {
     sheets.iter().position(|sheet| sheet.name == name).unwrap_or_default()
 }
 
-/// Returns the number in a cell, even if it is formatted as a time.
+/// Returns the number in a float cell, or the serial number behind a date or time cell. Returns `None` for any other cell.
 fn number(value: &DataRef<'_>) -> Option<f64> {
     match value {
         DataRef::Float(number) => Some(*number),
@@ -98,8 +98,9 @@ fn number(value: &DataRef<'_>) -> Option<f64> {
     }
 }
 
-/// Returns a cell's value with its special number format applied. If `is_unknown` says that its formula was never computed,
-/// returns Excel's error for that instead, because libraries that write workbooks leave computing to Excel.
+/// Returns a cell's value, corrected by its number `format`, such as `000123` for 123. If `is_unknown` says that the cell's
+/// formula was never computed, returns Excel's `GettingData` error instead. Libraries that write workbooks leave the computing
+/// to Excel.
 pub fn value<'a>(value: DataRef<'a>, is_unknown: bool, format: Option<&Arc<SpecialFormat>>) -> DataRef<'a> {
     if is_unknown { DataRef::Error(CellErrorType::GettingData) } else { apply_format(value, format) }
 }
@@ -153,10 +154,10 @@ fn read_xls(bytes: &[u8], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Re
     found.end()
 }
 
-/// Sends to `out` the rows of the tables parsed from an HTML, XML or text file that is named like a workbook.
+/// Sends to `out` the rows of an HTML, XML or text file that has a workbook extension.
 ///
-/// For HTML, all tables with the adapter's columns are read. For named sheets, the selected sheets are read, or else the first
-/// that has those columns.
+/// If the `tables` are unnamed, as in HTML, every table with the adapter's columns is read. If they are named sheets, those
+/// that `plan` selects are read. If that finds no header, the first sheet with the adapter's columns is read.
 fn read_text_tables(tables: &[text_formats::Table], plan: &WorkbookOptions, out: &mut RowSender<'_>) -> Result<(), StopReason> {
     let names: Vec<&str> = tables.iter().map_while(|table| table.name.as_deref()).collect();
     let selected = if names.is_empty() { (0..tables.len()).collect() } else { selected_indexes(&names, &plan.sheet) };
@@ -192,8 +193,11 @@ struct SheetMatches {
 }
 
 impl SheetMatches {
-    /// Notes whether one sheet had the header: `missing` holds its missing-column errors, or is `None` if it did. A sheet
-    /// without the header is skipped, but a sheet with most of the columns has been altered and rejects the workbook.
+    /// Records the result of searching one sheet for the header. `missing` is `None` if the header was found, and otherwise has
+    /// one error per missing column.
+    ///
+    /// A sheet without the header is skipped. But if it has more than half of the columns, its header was altered, and the call
+    /// fails to reject the workbook.
     fn record_sheet(&mut self, missing: Option<Vec<Fault>>, plan: &WorkbookOptions) -> Result<(), StopReason> {
         match missing {
             None => self.any = true,

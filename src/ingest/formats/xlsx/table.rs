@@ -120,8 +120,9 @@ impl<'a> SheetReader<'a> {
         out.ready()
     }
 
-    /// Returns whether a row with the adapter's column names is really a header. One or two names may be values, such as 姓名
-    /// in a column that names a corrected field.
+    /// Returns whether a later row that contains all of the adapter's column names is a repeated header and not data. If the
+    /// adapter lists only one or two columns, their names may be values, such as 姓名 in a list of corrected fields. Most of
+    /// `names` must then be in the current header.
     fn is_header(&self, names: &[(u32, String)]) -> bool {
         let known = names.iter().filter(|(_, name)| self.header.iter().any(|column| column.name == *name));
         self.plan.columns.len() > 2 || known.count() * 2 > names.len()
@@ -190,7 +191,8 @@ impl<'a> SheetReader<'a> {
         Some((row, faults.into_iter().map(|fault| fault.at_row(row_number)).collect()))
     }
 
-    /// Builds the row data. `unreadable` columns are omitted, so that they are not mistaken for empty ones.
+    /// Builds a row from `values`, which has one value per header column. The columns at the indexes in `unreadable` are
+    /// omitted, so that they are not mistaken for empty ones.
     fn data(&self, values: &[Option<Cow<'_, str>>], unreadable: &[usize]) -> RowData {
         let mut texts = PackedStrings::with_capacity(values.len(), values.iter().flatten().map(|text| text.len()).sum());
         values.iter().for_each(|text| texts.push(text.as_deref()));

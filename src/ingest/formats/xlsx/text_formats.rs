@@ -42,8 +42,9 @@ pub fn tables(bytes: &[u8], limits: &Limits, plan: Option<&WorkbookOptions>) -> 
     Ok(Some((kind, tables)))
 }
 
-/// Converts the text of an HTML or CSV cell to a cell value. Formula errors and stored floats are parsed as Excel would,
-/// because their text would be a wrong value. Other numbers stay text and keep all their digits.
+/// Converts the text of an HTML or CSV cell to a cell value. `#N/A` and the like become formula errors, and
+/// `480.10000000000002` or `6.21799E+18` become floats, because as text they would be wrong values. Other numbers stay text and
+/// keep all their digits.
 pub fn value(text: &str) -> DataRef<'_> {
     if text == html_table::UNCOMPUTED {
         return DataRef::Error(CellErrorType::GettingData);

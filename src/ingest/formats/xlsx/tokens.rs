@@ -41,7 +41,8 @@ impl<'a> Tokens<'a> {
         window.dropped + window.start as u64
     }
 
-    /// Returns the next token.
+    /// Returns the next XML event of the ZIP entry, using `buffer` for its content. Text or markup that is too long to parse
+    /// gives `LongText` or `LongMarkup`, and a syntax error gives `Invalid`.
     ///
     /// # Errors
     /// The entry is damaged or exceeds a limit of the archive.
@@ -92,7 +93,8 @@ impl Window<'_> {
         &self.bytes[self.start..]
     }
 
-    /// Makes at least `size` bytes available, or the rest of the entry.
+    /// Decompresses more of the ZIP entry if needed, so that the buffer holds at least `self.size` unread bytes or the rest of
+    /// the entry.
     fn refill(&mut self) -> Result<(), Fault> {
         if self.has_more && self.unread().len() < self.size {
             self.bytes.drain(..self.start);

@@ -62,8 +62,9 @@ impl RowClassifier {
         Self { columns: names.into_iter().map(column).collect(), ..Self::default() }
     }
 
-    /// Classifies a sheet row and acts on it. A record is sent to `out`, as a rejected row if it has `faults`. A total is
-    /// skipped and counted. An unclear row is held until the next record or the end of the sheet.
+    /// Decides whether a sheet row is a data record or a total. A record is sent to `out`, as a rejected row if it has
+    /// `faults`. A total is skipped and counted. A row that could be either is buffered until the next record, the end of the
+    /// sheet or a full buffer.
     pub fn process_row(&mut self, row: DecodedRow, faults: Vec<Fault>, out: &mut RowSender<'_>) -> Result<(), StopReason> {
         let texts = self.texts(&row);
         let sum = has_total_label(&texts);
@@ -152,8 +153,9 @@ impl RowClassifier {
         }
     }
 
-    /// Classifies a row with unreadable cells, such as a total with an uncomputed `=SUM`, by its wording instead of its sums.
-    /// `sum` is whether the row contains a word for "total".
+    /// Classifies a sheet row that has unreadable cells as a record, a total or undecided. It uses only the row's wording,
+    /// because numbers such as an uncomputed `=SUM` cannot be compared with the rows above. `sum` is whether the row contains a
+    /// word for "total".
     fn classify_by_words(&self, texts: &Texts<'_>, sum: bool) -> RowClass {
         let is_below = self.records[0] > 0 && sum && (ends_in_sum(texts) || count_words(texts) == 1);
         if !self.total_words_are_values && (is_below || has_bare_sum(texts)) {
@@ -166,9 +168,11 @@ impl RowClassifier {
         }
     }
 
-    /// Returns whether the row is empty in at least half of the non-numeric columns that every earlier record filled.
+    /// Returns whether a sheet row has too many empty cells to look like a data record. At least half of the non-numeric
+    /// columns that every earlier record filled must be empty.
     ///
-    /// Before the first record, the threshold is half of all columns, or a third if the row is labelled as a total or remark.
+    /// Before the first record, half of all columns must be empty, or a third if `is_labelled` says that the row is labelled as
+    /// a total or remark.
     fn is_sparse(&self, texts: &Texts<'_>, is_labelled: bool) -> bool {
         let always = |column: &ColumnStats| self.records[0] == 0 || column.filled == self.records[0] && column.numbers == 0;
         let present: Vec<bool> =
@@ -177,10 +181,10 @@ impl RowClassifier {
         !present.is_empty() && present.iter().filter(|present| !**present).count() * share >= present.len()
     }
 
-    /// Returns whether at least half of the row's numbers, including a non-zero one, are the sum, mean or count of the
-    /// records above.
+    /// Returns whether a sheet row's numbers look like totals of the records above. At least half of them, including a non-zero
+    /// one, must equal their column's sum or mean, or the record count.
     ///
-    /// With `exact`, used for rows not labelled as totals, all numbers must be sums of at least two records.
+    /// With `exact`, used for rows not labelled as totals, every number must be the sum of at least two records.
     fn adds_up(&self, texts: &Texts<'_>, exact: bool) -> bool {
         let (mut numbers, mut matching, mut any) = (0, 0, false);
         for (column, number) in self.columns.iter().zip(texts).filter_map(|(column, text)| Some((column, number((*text)?)?))) {

@@ -50,7 +50,9 @@ pub(super) fn has_total_label(texts: &Texts<'_>) -> bool {
     first.chars().count() <= 12 && is_total && !is_person()
 }
 
-/// Returns whether a cell may be a person's name, whose amount could equal the sum above by chance. 全县 and 本月 are not names.
+/// Returns whether any cell of the row looks like a person's name: two or three characters starting with a surname, or a name
+/// with `·`. 全县 and 本月 are not names. A person's amount may equal the sum above by chance, and the row must not be skipped as a
+/// total.
 pub(super) fn has_person_name(texts: &Texts<'_>) -> bool {
     texts.iter().flatten().map(|text| nfkc(text)).any(|text| {
         let is_short = (2..=3).contains(&text.chars().count()) && text.starts_with(|first| SURNAMES.contains(first));

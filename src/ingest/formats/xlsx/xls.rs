@@ -108,8 +108,9 @@ pub fn pack_compound_file(mut stream: Vec<u8>) -> io::Result<Cursor<Vec<u8>>> {
     Ok(file.into_inner())
 }
 
-/// Returns whether the file has document properties, which indicates a spreadsheet program that computes its formulas.
-/// `JExcelApi` does not compute, and its misordered properties are not found.
+/// Returns whether an `.xls` file has document properties (a `SummaryInformation` stream). They indicate a spreadsheet program,
+/// whose formula results can be trusted. Files from `JExcelApi`, which does not compute formulas, give `false`, because it
+/// stores the properties out of order.
 pub fn has_summary(bytes: &[u8]) -> bool {
     CompoundFile::open(Cursor::new(bytes)).is_ok_and(|file| file.is_stream("/\u{5}SummaryInformation"))
 }

@@ -19,8 +19,8 @@ const GBK: u16 = 936;
 const GB18030: u16 = 54936;
 const UTF_8: u16 = 65001;
 
-/// Returns the code page to decode the strings with. `configured` is the `encoding` option, which overrides the file's
-/// declaration.
+/// Returns the code page for decoding the strings of an `.xls` stream. Since Excel 97 it is always UTF-16. For older files it
+/// is `configured` (the `encoding` option), else the file's declared code page if that is plausible, else GB18030.
 pub fn code_page(stream: &[u8], configured: Option<Charset>) -> u16 {
     // Since Excel 97 strings are Unicode, whatever code page the file declares.
     if !has_byte_strings(stream) {
@@ -37,8 +37,8 @@ pub fn code_page(stream: &[u8], configured: Option<Charset>) -> u16 {
     }
 }
 
-/// Checks that an old `.xls` that is read as GB18030 is not really in UTF-8 throughout, or the reverse. UTF-8 often decodes as
-/// GBK without an error.
+/// Fails if the text of an `.xls` from before Excel 97 is in UTF-8 throughout but would be read as GB18030, or the reverse. The
+/// check is needed because UTF-8 often decodes as GBK without an error.
 ///
 /// # Errors
 /// All Chinese text of the workbook is in another encoding.

@@ -45,11 +45,11 @@ pub fn sheet_formats(stream: &[u8], index: usize) -> CellFormats {
     if formats.is_empty() { CellFormats::new() } else { cells(sheet(stream, index), &styles) }
 }
 
-/// Returns the row and column of each formula in the sheet `index` whose cached result is only the default of the library that
-/// wrote the file.
+/// Returns the row and column of each formula in the `.xls` sheet `index` that was never computed. Its cached result is only a
+/// placeholder from the library that wrote the file.
 ///
-/// 0 and an empty string may also be real results. So 0 counts only if the workbook has no other result. The empty string
-/// counts only if the sheet has no other result and no row index, as with xlwt.
+/// 0 and an empty string may also be real results. So 0 is a placeholder only if every formula in the workbook has it. The
+/// empty string is one only if every formula in the sheet has it and the sheet has no row index, as with xlwt.
 pub fn uncomputed_formulas(stream: &[u8], index: usize) -> Vec<(u32, u32)> {
     let sheet = sheet(stream, index);
     let formulas = || records(sheet).filter(|(kind, _)| *kind == FORMULA).map(|(_, content)| content);
@@ -60,7 +60,8 @@ pub fn uncomputed_formulas(stream: &[u8], index: usize) -> Vec<(u32, u32)> {
     unknown.filter_map(|formula| Some((u32::from(u16_at(formula, 0)?), u32::from(u16_at(formula, 2)?)))).collect()
 }
 
-/// Returns the stream from the start of a sheet, or an empty slice if there is no such sheet.
+/// Returns the rest of an `.xls` record stream from the first record of the sheet with this zero-based index. Returns an empty
+/// slice if there is no such sheet.
 pub fn sheet(stream: &[u8], index: usize) -> &[u8] {
     let entry = records(stream).filter(|(kind, _)| *kind == SHEET).nth(index);
     let offset = entry.and_then(|(_, content)| u16_at(content, 0).zip(u16_at(content, 2)));

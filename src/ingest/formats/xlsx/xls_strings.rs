@@ -38,8 +38,8 @@ pub fn sizes(parts: &[&[u8]], limit: u64) -> Result<Vec<u64>, Fault> {
     Ok(sizes)
 }
 
-/// Returns the indexes of the shared strings in the records `parts` that satisfy `predicate`. A string with a single font is
-/// passed as empty.
+/// Returns the indexes of the `.xls` shared strings that satisfy `predicate`. `parts` are the contents of the shared string
+/// records. For a string without font changes, `predicate` receives an empty `RichText`.
 ///
 /// # Errors
 /// The strings are damaged.

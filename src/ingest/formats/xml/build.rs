@@ -31,8 +31,9 @@ pub struct UsualFields {
 }
 
 impl UsualFields {
-    /// Makes a row's field names, in `order`, the ones expected of later rows, if the row is flat (only single text fields).
-    /// Stops learning after 255 rows that did not match.
+    /// Remembers the field names of an XML row, in `order`, so that later rows with the same fields can take the fast path.
+    /// Ignores a row with nested, repeated or non-text fields. Each call counts one row that missed the fast path, and after
+    /// 255 the names no longer change.
     fn learn(&mut self, order: Vec<String>, members: &Map<String, Value>, rules: &XmlRules) {
         if self.mismatches == u8::MAX {
             return;
@@ -136,8 +137,9 @@ impl<'r> RowBuilder<'r> {
         }
     }
 
-    /// Handles a start tag on the fast path for rows that have the same flat fields as earlier rows. Returns `false`, meaning
-    /// that the caller must build nested maps, unless the tag is the row itself or the next expected field.
+    /// Tries to handle a start tag on the fast path, which is for XML rows with the same text-only fields as earlier rows.
+    /// Returns `true` if the tag is the row itself or the next expected field. Otherwise returns `false`, and the caller must
+    /// build nested maps.
     fn try_flat_element(&mut self, start: &BytesStart<'_>) -> bool {
         let Some(flat) = &mut self.flat else { return false };
         let next = flat.names.get(flat.texts.len()).is_some_and(|name| name == start.local_name().as_ref());

@@ -93,7 +93,8 @@ pub struct InMemoryDocument<'a> {
 }
 
 impl<'a> InMemoryDocument<'a> {
-    /// Decodes a document in the charset of `rules`.
+    /// Decodes the bytes of an XML document to text, in the charset of `rules`. Fails if the document exceeds the size limit of
+    /// `rules`.
     ///
     /// # Errors
     /// The document exceeds the size limit.
@@ -118,7 +119,8 @@ impl<'a> InMemoryDocument<'a> {
         Self { text, is_utf8_after_all: is_utf8 }
     }
 
-    /// Returns the events from byte offset `from`, which must be outside any row.
+    /// Returns an XML parser that reads the decoded document from byte offset `from`. The offset must not be inside a row
+    /// element.
     pub fn events(&self, from: usize) -> SliceEvents<'_> {
         let mut reader = Reader::from_str(self.text.get(from..).unwrap_or_default());
         let config = reader.config_mut();

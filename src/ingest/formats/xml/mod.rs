@@ -109,7 +109,9 @@ pub struct XmlRules {
 }
 
 impl XmlRules {
-    /// Parses the options `rows` (such as `list/item`), `encoding` (default `UTF-8`), `declared` (`check` or `ignore`),
+    /// Builds the rules for decoding XML from a source object's options, or returns an error for each invalid option.
+    ///
+    /// The options include `rows` (such as `list/item`), `encoding` (default `UTF-8`), `declared` (`check` or `ignore`),
     /// `lists`, `row_limit` (default 1 MiB) and `limit` (default 4 GiB).
     ///
     /// # Errors
@@ -182,8 +184,9 @@ impl XmlRules {
         self
     }
 
-    /// Sets the `fields` by which a row under an unexpected element name is recognized. Only such elements then count as
-    /// renamed rows, and another list of elements is no longer an error. See [`Document::seems_renamed`].
+    /// Sets the key `fields` that identify a row even if the sender has renamed the row element. An unknown element then counts
+    /// as a renamed row only if it has these fields. Any other list in place of the rows is no longer an error. See
+    /// [`Document::seems_renamed`].
     #[must_use]
     pub fn with_key_fields(mut self, fields: &[String]) -> Self {
         (self.key, self.by_key_alone) = (fields.to_vec(), true);
@@ -209,7 +212,8 @@ pub struct Document {
     pub seems_renamed: bool,
 }
 
-/// Decodes a whole in-memory document.
+/// Parses an in-memory XML document into its rows, valid or bad, and the values outside the rows. Fails if the document as a
+/// whole is malformed, too large or in the wrong charset.
 ///
 /// # Errors
 /// The whole document is rejected.

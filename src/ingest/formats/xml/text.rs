@@ -70,8 +70,8 @@ impl<R: Read> LimitedUtf8Reader<R> {
         }
     }
 
-    /// Resets the size limit for the next XML token. Unless `keep` is set, also clears the beginning of the current row that is
-    /// saved for its dead letter.
+    /// Prepares for reading the next XML token, which may take up to `TOKEN_BYTES`. Unless `keep` is set, also clears the raw
+    /// bytes of the current row, which are saved in case it is dead-lettered.
     pub fn token(&mut self, keep: bool) {
         self.token_end = self.consumed + TOKEN_BYTES;
         if !keep {

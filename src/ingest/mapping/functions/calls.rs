@@ -154,7 +154,8 @@ fn eval_predicate(value: &Value, predicate: fn(&str) -> bool) -> bool {
     }
 }
 
-/// Returns whether an XML attribute only declares the type or nullness of an empty element.
+/// Returns whether an XML attribute only describes its element and carries no data. These are `@type`, `@space`, a boolean
+/// `@nil` or `@null`, and a `@class` that names a JSON type.
 fn is_marker(name: &str, value: &Value) -> bool {
     let is_one_of =
         |words: &[&str]| value.as_bytes().is_some_and(|text| words.iter().any(|word| text.eq_ignore_ascii_case(word.as_bytes())));

@@ -2,8 +2,8 @@
 
 use model::china::text::{half_width, nfkc};
 
-/// Normalizes a number, so that `１，２００．００` becomes `1200`. Other strings only lose whitespace and full-width forms, and are
-/// left for the script to parse or reject.
+/// Converts a number to plain digits, so that `１，２００．００` becomes `1200`. Thousands separators are removed, and so is a fraction
+/// of only zeros. Other strings only lose whitespace and full-width forms, and are left for the script to parse or reject.
 pub(super) fn figure(text: &str) -> String {
     let text = normalize_digits(text);
     let (whole, decimals) = text.split_once('.').unwrap_or((text.as_str(), ""));
@@ -14,8 +14,9 @@ pub(super) fn figure(text: &str) -> String {
     if decimals.bytes().all(|digit| digit == b'0') { whole } else { format!("{whole}.{decimals}") }
 }
 
-/// Like `nfkc`, but keeps decimal points and keeps separate digits apart. `1 2` may be two numbers, and the `²` of `12²` or a
-/// footnote mark `①` is not another digit.
+/// Converts full-width characters to half-width and removes whitespace, like `nfkc`, but keeps decimal points. Digits that may
+/// not belong together stay separated by a space: `1 2` may be two numbers, and the `²` of `12²` or a footnote mark `①` is not
+/// another digit.
 fn normalize_digits(text: &str) -> String {
     let joins = |c: char| c.is_ascii_digit() || c == ',';
     let (mut out, mut apart, mut bytes) = (String::new(), false, [0; 4]);

@@ -40,7 +40,8 @@ pub(super) fn is_dummy_recent_date(text: &str) -> bool {
     is_always_dummy(text, day) || day.is_some_and(|day| day == EPOCH || day < EMPTY)
 }
 
-/// Returns whether a date that may lie far back, such as a birth date, is blank or a dummy.
+/// Returns whether a date is blank or a dummy such as 9999-12-31. It is for dates that may lie far back, such as birth dates,
+/// so 1970-01-01 counts as a real date.
 pub(super) fn is_dummy_old_date(text: &str) -> bool {
     is_always_dummy(text, parse_day(text))
 }

@@ -138,10 +138,11 @@ fn number_length(text: &str, before: &str, is_name: bool) -> Option<usize> {
     }
 }
 
-/// Returns the length in bytes of a leading mobile number written as `139.0431.0007`, as `139/0431/0007` or on three lines.
+/// Returns the length in bytes of the mobile number at the start of `text`, written as `139.0431.0007`, as `139/0431/0007` or
+/// on three lines. Returns `None` if there is none.
 ///
-/// Other groupings with these separators are dates, amounts or columns. Two round groups at the end are not a phone number
-/// either, unless they are separated by dots.
+/// Other groupings with these separators are dates, amounts or columns. So is a text like `139/1200/1500`, whose last two
+/// groups are multiples of 100, unless dots separate them.
 fn punctuated_mobile_length(text: &str) -> Option<usize> {
     let (mut rest, mut round) = (text, 0);
     for digits in [3, 4, 4] {
@@ -227,11 +228,12 @@ fn is_telephone(digits: &str, cuts: &[usize], has_plus: bool) -> bool {
     })
 }
 
-/// Returns whether the digits, with separators at the offsets `cuts`, are a mobile or Jilin landline number with up to three
-/// extra digits, or a mobile number directly after an apartment number. These still identify a person.
+/// Returns whether 12 to 14 digits contain a phone number, which still identifies a person. They match as a mobile or Jilin
+/// landline number with extra digits at the end, or as an apartment number followed by a mobile number. `cuts` are the digit
+/// offsets of the separators.
 ///
-/// Hebei division codes look the same, and redacting them is acceptable. Numbers that begin with a year or a Jilin division
-/// code must be kept.
+/// Hebei division codes also match, and redacting them is acceptable. A leading year or Jilin division code is not taken for an
+/// apartment number.
 fn is_long_telephone(digits: &str, cuts: &[usize]) -> bool {
     if !(12..=14).contains(&digits.len()) {
         return false;

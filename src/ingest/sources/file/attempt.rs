@@ -102,8 +102,11 @@ impl Drop for AttemptGuard {
 }
 
 impl FileSource {
-    /// Reserves memory for decoding a file and, if an earlier process died on it, first tries it in a child process. Returns
-    /// `None` if the file may be decoded, the rejected file if it crashes, and [`NextFile::Nothing`] if the hub is stopping.
+    /// Prepares to decode a file by reserving memory for it. If an earlier process died on the file, first tests it in a child
+    /// process.
+    ///
+    /// Returns `None` if decoding may start. Otherwise returns the result to use instead: the rejected file if it keeps
+    /// crashing, or [`NextFile::Nothing`] if the hub is stopping.
     pub(super) async fn admit(&mut self, state: &FilePosition) -> Result<Option<NextFile>, Error> {
         let Some(stamp) = self.begin_attempt(&state.file, &state.digest).await? else { return Ok(None) };
         let needed = self.format.memory(stamp.written().0);
@@ -185,8 +188,8 @@ impl FileSource {
         self.update_record(self.attempt.clone(), Attempt::clear).await
     }
 
-    /// Leaves an attempt marker for a file that was rejected for crashing the process, and does nothing for other files. If the
-    /// file is submitted again, a child process tries it first and its crash count restarts.
+    /// If the file was rejected for crashing the process, resets its crash marker file to one crash. Should the same content be
+    /// submitted again, a child process then tests it first. Does nothing for other files.
     pub(super) async fn keep_as_suspect(&mut self, state: &FilePosition) -> Result<(), Error> {
         let folder = self.attempts_in.clone().filter(|_| state.faults.iter().any(|fault| fault.code == CRASHES));
         let attempt = folder.map(|folder| Attempt::new(folder, &self.history.object, &state.digest));

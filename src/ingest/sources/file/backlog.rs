@@ -33,8 +33,8 @@ pub(super) struct SiblingObjects {
 }
 
 impl SiblingObjects {
-    /// Adds the file patterns of the other source objects with the same record keys to this object's SFTP fetch. Their files
-    /// would otherwise stay on the server, where they cannot be seen when files are put in date order.
+    /// Makes this source object's SFTP fetch also download the files of the other objects that share its record keys, as a full
+    /// export and its deltas do. Those files must be in the drop folder to be put in date order with this object's files.
     pub fn add_to_fetch(&self, remote: &mut SftpFetcher) {
         remote.globs.extend(self.objects.iter().flat_map(|(_, _, folder)| folder.all_globs()));
         remote.loads.extend(self.objects.iter().map(|(_, loads, folder)| (folder.all_globs(), loads.clone())));
@@ -80,9 +80,9 @@ impl FileSource {
         Ok(())
     }
 
-    /// Returns whether `file` must wait for an earlier file of another source object with the same record keys, and notes that
-    /// object for the poller. It waits for the same file only once, so that an unreadable or still changing file blocks
-    /// nothing.
+    /// Returns whether `file` must wait, because another source object with the same record keys has an unread file that comes
+    /// first by date. If so, notes that object for the poller to read next. It waits only once for each earlier file, so that
+    /// an unreadable or still changing file blocks nothing.
     pub(super) async fn should_yield(&mut self, file: &str) -> Result<bool, Error> {
         let Some(key) = self.loads.as_ref().and_then(|loads| order_key(loads, file)) else { return Ok(false) };
         if self.siblings.earlier_than(&key).is_some() {

@@ -59,8 +59,8 @@ impl Source for FileSource {
         self.close_file();
     }
 
-    /// Returns `true` if the drop folder or server is unavailable, so that the adapter's later source objects must wait, as
-    /// this object's later files do. A broken file or a rejection by the server does not block them.
+    /// Returns whether `error` means that the drop folder or server is unavailable. The adapter's later source objects must
+    /// then wait, so that they do not overtake this one. A broken file or a rejection by the server gives `false`.
     fn blocks_later_objects(&self, error: &Error) -> bool {
         matches!(error, Error::Unreachable(_)) && !self.retries.all_skipped
     }
@@ -193,8 +193,8 @@ impl FileSource {
         Ok(batch)
     }
 
-    /// Returns the full load or delta that a file belongs to. Returns `None` if the source object has no `load` option, or the
-    /// file was rejected or disappeared before its end.
+    /// Describes the full load or delta that this file contains, marked as ended once the file is completely read. Returns
+    /// `None` if the source object has no `load` option, or if the file was rejected or disappeared before its end.
     pub(super) fn load_of_file(&self, state: &FilePosition) -> Option<Load> {
         let load = self.loads.as_ref()?.of_file(&state.file, &state.load_id(), name::date_in_name(&state.file));
         match state.stage {

@@ -39,8 +39,8 @@ pub(super) const POLL: Duration = Duration::from_millis(500);
 
 static IS_SINGLE_RUN: AtomicBool = AtomicBool::new(false);
 
-/// Shortens, for this whole process, the time that an uploaded file must stay unchanged to count as complete. For a one-off run
-/// that exits when its sources are read, because its caller waits for it.
+/// Shortens the time that an uploaded file must stay unchanged to count as complete, for this whole process. Call it in a
+/// one-off run that exits when its sources are read, because someone is waiting for that run.
 pub fn use_short_quiet_period() {
     IS_SINGLE_RUN.store(true, Ordering::Relaxed);
 }
@@ -69,8 +69,9 @@ pub(super) enum UploadOutcome {
 }
 
 impl FileSource {
-    /// If `batch` ends a full load whose file has no trailer or structure that proves it complete, marks the file as
-    /// unconfirmed instead, so that the load deletes nothing yet. Other batches are unchanged.
+    /// Postpones the end of a full load whose file may be truncated, so that the load deletes no records yet. If `batch` ends
+    /// such a load, returns it with the file marked as unconfirmed. Other batches are unchanged, as are files fetched by SFTP
+    /// and formats that prove their own completeness.
     pub(super) fn defer_end(&self, mut batch: Batch) -> Batch {
         // The SFTP fetch has already waited for the upload to complete.
         if self.format.may_be_cut()
@@ -84,9 +85,11 @@ impl FileSource {
         batch
     }
 
-    /// Checks that a fully read file of a full load was completely uploaded, waiting only if the load would delete records.
-    /// Returns the batch that ends the load, abandons it if the file changed or disappeared, or keeps the position if still
-    /// undecided.
+    /// Checks that the file of a full load was completely uploaded, after its last row was read. It waits for the upload only
+    /// if the load would delete records.
+    ///
+    /// The returned batch ends the load if the file is complete, and abandons the load if the file changed or disappeared. If
+    /// that is still undecided, the batch keeps the read position.
     pub(super) async fn confirm_end(&mut self, state: FilePosition) -> Result<Batch, Error> {
         let mut upload = UploadOutcome::Complete;
         if self.lacks_known_keys(&state).await? {

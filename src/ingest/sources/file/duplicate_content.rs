@@ -57,9 +57,9 @@ impl NamedFile {
         Some((name::date_in_name(&self.name)?, !self.is_full))
     }
 
-    /// Returns whether `other` is older (`Less`) or newer than this file, judging by the dates and counters in their names.
-    /// Returns `None` if a name has no date, or a newer `other` is dated after `today`: such a typo would make all other files
-    /// stale.
+    /// Compares `other` with this file by the dates and counters in their names. `Less` means that `other` is older. Returns
+    /// `None` if either name has no date. Also returns `None` if `other` is not older and is dated after `today`, because such
+    /// a typo would make all other files stale.
     fn order_of(&self, other: &Self, today: &str) -> Option<Ordering> {
         let within_day = name::compare_counters(&other.name, &self.name);
         let (key, other) = (self.order_key()?, other.order_key()?);
@@ -68,8 +68,9 @@ impl NamedFile {
 }
 
 impl DuplicateCase {
-    /// Decides from file names and dates whether a file whose content was read before is a real change, a duplicate, a stale
-    /// duplicate or ambiguous.
+    /// Decides how to treat a file whose content was read before, from the names and dates of the files read since. `Change`
+    /// means that it must be read again. `Same` is a plain duplicate, and `Stale` is a duplicate that would revert newer data.
+    /// `Ambiguous` needs an operator's decision.
     pub fn verdict(&self) -> DuplicateVerdict {
         let (file, by_day) = (&self.file, name::compare_dates(&self.file.name, &self.last));
         // The name supplies the rows' timestamp, so reading them out of order overwrites nothing.
@@ -107,8 +108,9 @@ impl DuplicateCase {
         (!is_numbered || number == name::short_numbers(&other.name)) && name::is_same_series(&self.file.name, &other.name)
     }
 
-    /// Returns whether all current records come from this file's series (the same export on different dates). Otherwise its
-    /// full load would delete the records of another county or of a delta, which may still arrive.
+    /// Returns whether the source has no deltas, and every file dated on or after the last read of this content is in this
+    /// file's series (the same export on different dates). Otherwise, loading this file again would delete the records of
+    /// another county or of a delta, which may still arrive.
     fn is_only_series(&self) -> bool {
         let is_current = |other: &&NamedFile| name::compare_dates(&other.name, &self.last).is_some_and(Ordering::is_ge);
         !self.has_deltas && self.since.iter().chain(&self.earlier).filter(is_current).all(|other| self.is_in_same_series(other))

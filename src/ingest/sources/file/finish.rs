@@ -48,8 +48,8 @@ impl FileSource {
         Ok(())
     }
 
-    /// Keeps only the `states` whose file is still in the drop folder and is the one that was read, each with its current stamp
-    /// (identity, size and times).
+    /// Returns the `states` whose file is still in the drop folder and has not been replaced since it was read. Each is paired
+    /// with the file's current stamp (identity, size and times).
     async fn filter_still_present(&mut self, states: Vec<FilePosition>) -> Result<Vec<(FileStamp, FilePosition)>, Error> {
         if states.is_empty() {
             return Ok(Vec::new());
@@ -69,10 +69,11 @@ impl FileSource {
         Ok(present)
     }
 
-    /// Returns whether a file whose metadata has changed is still the file that was read.
+    /// Returns whether a file whose metadata has changed is still the delivery that `state` describes. That requires that it
+    /// was fully read, has the same content and is not yet in the file history.
     ///
-    /// A fully read file is recognized by its content until the file history lists it as read. After that, the same name and
-    /// content count as a new delivery. A rejected file that was moved back by hand never matches, and is read again.
+    /// Once the history lists it, the same name and content count as a new delivery. A rejected file that was moved back by
+    /// hand gives `false`, and is read again.
     async fn is_same_delivery(&mut self, state: &FilePosition) -> Result<bool, Error> {
         let recorded = self.history.repeat_count(&state.digest).await.map_err(|error| database_error(&error))?;
         if state.stage != FileStage::Read || recorded >= Some(state.turn) {

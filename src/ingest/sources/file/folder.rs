@@ -153,8 +153,8 @@ impl DropFolder {
         [self.globs.clone(), self.sidecar_extension.map(with).unwrap_or_default()].concat()
     }
 
-    /// Makes scans of this folder count the files that match none of `others`, the file patterns of the system's source
-    /// objects, and so are never read.
+    /// Makes later scans count the files in this folder that no source object would read. `others` holds the file patterns of
+    /// the system's source objects.
     pub fn count_unmatched(&mut self, others: Vec<String>) {
         self.others = Some(others);
     }

@@ -69,10 +69,10 @@ impl ArchiveWatcher {
     }
 }
 
-/// Lists the archived files that may have grown while no hub was running. Their mtime equals their ctime, because writing or
-/// copying sets both and moving sets only the ctime.
+/// Lists the archived files that may have been written to after archiving, while no hub was running. They are recognized by an
+/// mtime equal to the ctime: writing or copying sets both, and moving sets only the ctime.
 ///
-/// If a sidecar file with the given extension qualifies, its main file is listed too.
+/// If such a file is a sidecar with the given extension, its main file is listed too.
 pub fn written_after_archiving(archive: &Path, extension: Option<&str>) -> io::Result<Vec<String>> {
     permissions::reject_foreign_symlink(archive)?;
     let was_written = |file: Metadata| file.is_file() && (file.mtime(), file.mtime_nsec()) == (file.ctime(), file.ctime_nsec());

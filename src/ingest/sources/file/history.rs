@@ -31,14 +31,14 @@ impl FileRecord {
         if self.is_before(&self.file, &self.repeated) { &self.repeated } else { &self.file }
     }
 
-    /// Returns whether the file name `later` has a later date than the name `earlier`, and is in this file's series (the same
-    /// export on different dates).
+    /// Returns whether the date in the file name `later` is after the date in `earlier`, and `later` is in this file's series
+    /// (the same export on different dates). Returns `false` if either name has no date.
     fn is_before(&self, earlier: &str, later: &str) -> bool {
         name::compare_dates(later, earlier) == Some(Ordering::Greater) && name::is_same_series(later, &self.file)
     }
 
-    /// Returns whether this file was read after `other`, or has a later date that is not in the future. Files of one batch
-    /// share a timestamp and are ordered by name.
+    /// Returns whether this file counts as newer than `other`. Either condition is enough: it was read later, or the date in
+    /// its name is later but not after `today`. Files read in one batch share a timestamp and are ordered by name.
     fn follows(&self, other: &Self, today: &str) -> bool {
         let days = name::date_in_name(self.name()).zip(name::date_in_name(&other.file));
         (self.at, &self.file) > (other.at, &other.file) || days.is_some_and(|(day, other)| day > other && day.as_str() <= today)
@@ -46,8 +46,10 @@ impl FileRecord {
 }
 
 impl FileHistory {
-    /// Finds the earlier read that a file may repeat, or `None` if its content is new. If the mapping script reads file names,
-    /// that read must have the same date and division. For a full file, any read of the same content in its series matches.
+    /// Returns the history entry of the earlier file that `file` may duplicate, or `None` if there is none.
+    ///
+    /// The entry must have the same `digest`, which also covers the date and division in the name if the mapping script reads
+    /// file names. For a full export, a recent file of its series with the same content matches too.
     pub(super) async fn previous_read(&self, file: &str, digest: &str) -> Result<Option<FileRecord>, Error> {
         let (recorded, content) = (self.find_record(digest).await?, content_of(digest));
         if recorded.is_some() || digest == content || !self.named(&self.object, file).is_full {
@@ -57,8 +59,9 @@ impl FileHistory {
         Ok(latest.into_iter().find(|record| content_of(&record.digest) == content && name::is_same_series(file, &record.file)))
     }
 
-    /// Decides whether a file in the drop folder is a change or a duplicate, and returns the repeat count to read it under.
-    /// `before` names the files that are read ahead of it but are not in the file history yet.
+    /// Decides whether a file in the drop folder must be read or is a duplicate. Also returns its repeat count, which numbers
+    /// the reads of the same digest from 0. `before` names the files that are read ahead of it but are not in the file history
+    /// yet.
     pub(super) async fn check_duplicate(&self, file: &str, digest: &str, before: &[String]) -> Result<DuplicateCheck, Error> {
         let Some(last) = self.previous_read(file, digest).await? else {
             return Ok(DuplicateCheck { verdict: DuplicateVerdict::Change, repeat: 0 });
@@ -113,8 +116,9 @@ impl FileHistory {
         NamedFile { name: file.to_owned(), is_full }
     }
 
-    /// Stores the name of the duplicate `file` with the earlier read of the same `content` hash, to show that the data was
-    /// still unchanged on that date. Does so only if the name has a later date that is not in the future.
+    /// Stores the name of the duplicate `file` in the history entry of the same `content` hash, to show that the data was still
+    /// unchanged on that date. `file` must be in the same series, and its date must be after the stored name's and not in the
+    /// future. Otherwise does nothing.
     pub(super) async fn record_repeat(&self, file: &str, content: &str) -> Result<(), Error> {
         let digest = self.digest(file, content).await?;
         let Some(last) = self.previous_read(file, &digest).await? else { return Ok(()) };

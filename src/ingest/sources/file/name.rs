@@ -8,7 +8,8 @@ use std::{cmp::Ordering, collections::BTreeSet};
 use crate::load::LoadConfig;
 
 /// Returns the dates and division codes in the file name `name`, joined by spaces, if they differ from those in `first`, the
-/// first name of the same content. Returns `None` for a mere copy.
+/// name under which the same content first arrived. Otherwise returns `None`. Extra numbers at the end are ignored, because
+/// they are the time at which a copy was made.
 pub(super) fn distinguishing_numbers(name: &str, first: &str) -> Option<String> {
     let (mut numbers, first) = (long_numbers(name), long_numbers(first));
     if !first.is_empty() {
@@ -47,18 +48,18 @@ pub(super) fn compare_counters(name: &str, other: &str) -> Ordering {
     sort_key(name, &counted).cmp(&sort_key(other, &counted))
 }
 
-/// Returns whether a Latin letter follows a digit, as in a hexadecimal counter or a ULID. Such digits are not decimal
-/// numbers: `1a` follows `19`.
+/// Returns whether a file name, without its extension, has a Latin letter directly after a digit, as in a hexadecimal counter
+/// or a ULID. Such digits must not be sorted as decimal numbers: `1a` follows `19`.
 fn has_code(name: &str) -> bool {
     stem(name).as_bytes().windows(2).any(|pair| pair[0].is_ascii_digit() && pair[1].is_ascii_alphabetic())
 }
 
-/// Returns the part of a file name before each number that is above 24 and has at most three digits. Such a number must be a
-/// counter and not a time of day.
+/// Returns the prefixes of a file name that are followed by a counter, such as `d_` for `d_25.csv`. A number of up to three
+/// digits above 24 must be a counter, because it cannot be an hour.
 ///
-/// A counter passes these numbers on its way from `11` to `1030`. Without them, `11` and `1030` are times of day, and `1030` is
-/// earlier. The evidence applies only to names with the same prefix, and its file is read after those that look like hours. The
-/// remaining files therefore keep their order at the next scan.
+/// Without that evidence, `d_11` and `d_1030` are times of day, and `d_1030` sorts first. A real counter passes such numbers on
+/// its way from 11 to 1030. The evidence applies only to names with the same prefix. Its file is read after those that look
+/// like hours, so the remaining files keep their order at the next scan.
 fn counter_prefixes(name: &str) -> Vec<String> {
     let (mut found, mut prefix) = (Vec::new(), String::new());
     for part in stem(name).split_inclusive(|c: char| !c.is_ascii_digit()) {
@@ -71,8 +72,9 @@ fn counter_prefixes(name: &str) -> Vec<String> {
     found
 }
 
-/// Returns a sort key that puts `d_9` before `d_10`, and `d` before `d (1)`. Numbers are padded to two digits, or to four
-/// after a prefix in `counted`. Longer numbers are dates and times, which sort correctly from their first digit.
+/// Returns a sort key for a file name that puts `d_9` before `d_10`, and `d` before `d (1)`. Numbers are padded to two digits,
+/// or to four after one of the prefixes in `counted`, which are known to precede a counter. Longer numbers are dates and times,
+/// which need no padding.
 fn sort_key(name: &str, counted: &BTreeSet<String>) -> String {
     let (mut rank, mut prefix) = (String::new(), String::new());
     for part in stem(name).split_inclusive(|c: char| !c.is_ascii_digit()) {
@@ -92,8 +94,8 @@ pub(super) fn stem(name: &str) -> &str {
     name.rsplit_once('.').map_or(name, |(stem, _)| stem)
 }
 
-/// Returns whether two names belong to the same series of files. They may differ in numbers other than the province's
-/// division codes, and one may have extra trailing words.
+/// Returns whether two file names belong to the same export, such as `list_20170701` and `list_20170702`. Their letters and
+/// this province's division codes must match, but one name may have more of either at the end. Other numbers are ignored.
 pub(super) fn is_same_series(name: &str, other: &str) -> bool {
     series_key(name)
         .iter()

@@ -46,9 +46,11 @@ impl FileSource {
         }
     }
 
-    /// Opens the first queued file that this source object has not read, archiving duplicates on the way. `batch` holds the
-    /// files already in the current batch. Returns `None` if the queue is empty, or if the next file repeats one of those or is
-    /// rejected and so needs its own batch.
+    /// Opens or rejects the next queued file, archiving duplicates on the way. `batch` holds the files already in the current
+    /// batch.
+    ///
+    /// Returns `None` if the queue is empty, or if the file needs a new batch because it is rejected or repeats one in `batch`.
+    /// Returns `NextFile::Nothing` if the hub is stopping or another source object must be read first.
     pub(super) async fn next_waiting(&mut self, batch: &[FilePosition]) -> Result<Option<NextFile>, Error> {
         while let Some(name) = self.waiting.pop_front() {
             self.retries.current = batch.is_empty().then(|| name.clone());
@@ -130,8 +132,9 @@ impl FileSource {
         self.verify(FilePosition { turn, ..state }, stamp).await
     }
 
-    /// Moves a duplicate file to the archive unread and counts it. If no other file of its series was read since the original,
-    /// also stores its name in the history of every source object that reads it.
+    /// Moves a duplicate file to the archive without reading it, and increments its duplicate count. If `verdict` is `Same`,
+    /// meaning that no related file was read since the original, also stores the new name in the history of every source object
+    /// that reads it.
     async fn archive_duplicate(
         &mut self,
         state: &FilePosition,

@@ -19,8 +19,8 @@ const OUT_OF_ORDER: Code = Code::new(2067);
 const RECENT: i64 = 64;
 
 impl FileHistory {
-    /// Logs a warning for each date on which a file in `read` came after a later file of the same day and series, and so may
-    /// have overwritten newer values. File names are not logged, because they may contain a person's name.
+    /// Logs a warning for each day whose files were read out of order, as when `d_20170701_1` in `read` follows `d_20170701_2`
+    /// and may have overwritten its newer values. File names are not logged, because they may contain a person's name.
     pub(super) async fn warn_out_of_order(&self, read: &[FilePosition]) -> Result<(), Error> {
         for day in self.out_of_order_days(read).await? {
             tracing::warn!(code = %OUT_OF_ORDER, system = %self.system, object = %self.object, %day, "a file was read after a later file of the same day, and may have overwritten its values");
@@ -28,8 +28,8 @@ impl FileHistory {
         Ok(())
     }
 
-    /// Returns the dates of the files in `read` for which a later file of the same day and series was read earlier. Dates that
-    /// the adapter's `[counter]` table covers are left out.
+    /// Returns the dates of the files in `read` that were read out of order, as when `d_20170701_1` follows `d_20170701_2`.
+    /// Dates on or after `counted_from` are left out, because from that day the numbers in file names order the records.
     async fn out_of_order_days(&self, read: &[FilePosition]) -> Result<BTreeSet<String>, Error> {
         let recent = self.recent(&self.object, RECENT).await?;
         let series = |file: &str| Some((name::date_in_name(file)?, name::series_key(file)));

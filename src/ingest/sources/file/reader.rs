@@ -117,7 +117,8 @@ pub fn fill(
     }
 }
 
-/// Returns the file name for error locations, followed by the member name for an archive.
+/// Returns the file name to show in errors. For a ZIP archive it includes the current file inside it, as in
+/// `data.zip/list.csv`.
 fn location(open: &OpenFile) -> String {
     open.rows.member().map_or_else(|| open.state.file.clone(), |(_, name)| format!("{}/{name}", open.state.file))
 }

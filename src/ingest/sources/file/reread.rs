@@ -127,8 +127,9 @@ impl FileRereader {
         Ok(entries)
     }
 
-    /// Moves the read time of the archived file `entry` forward to when its content was read, looked up by digest. Its name is
-    /// not enough: once `retention.files` has removed the first file of a name, a later file is archived under that name.
+    /// Raises `entry.at`, the time when an archived file was read, to the time stored for its content digest, if that is later.
+    /// The name alone may give too early a time: once `retention.files` has removed a file, a later file may be archived under
+    /// the same name.
     async fn date_by_content(&mut self, entry: &mut ArchivedFile, read_times: &ReadTimes) -> Result<(), Error> {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);
@@ -182,12 +183,12 @@ impl FileRereader {
         Ok(Batch { next: cursor.position(), ..Batch::default() })
     }
 
-    /// Handles an archived file that cannot be moved back because its name is taken in the drop folder. The first call returns
-    /// a position with a deadline, and later calls fail with `Error::AwaitsPoll`.
+    /// Makes the reread wait for an archived file that cannot be moved back, because its name is taken in the drop folder. The
+    /// first call returns an empty batch whose position holds a deadline. Later calls fail with `Error::AwaitsPoll` until the
+    /// deadline, and then skip and report the file, so that a stuck file cannot block all rereads.
     ///
-    /// The position is stored first. Otherwise a rejected file that was moved back would take the name again on each attempt.
-    /// After the deadline the file is skipped and reported, so that a file stuck in the drop folder cannot block this and all
-    /// later rereads.
+    /// The position is stored before waiting. Otherwise each attempt would move a rejected file back again, and that file would
+    /// take the name.
     fn wait_for_name(&mut self, entry: ArchivedFile, cursor: RereadCursor) -> Result<Batch, Error> {
         self.current = None;
         let now = clock::millis();
@@ -212,8 +213,9 @@ impl FileRereader {
         self.files.folder.clone()
     }
 
-    /// Adjusts a batch for the reread: restores the original file name, disables deletions and sets the reread's own
-    /// position.
+    /// Turns a batch read from the archived file `entry` into a reread batch. Rows and errors get the file's original name, and
+    /// the batch gets the time of the first read and the reread's position. Deletions are disabled, because an old full file
+    /// must not delete today's records.
     async fn adjust_batch(&mut self, entry: ArchivedFile, mut batch: Batch) -> Result<Batch, Error> {
         let original = entry.original_name();
         let name = |file: &str| file.replacen(&entry.name, &original, 1);
@@ -287,8 +289,9 @@ impl Source for FileRereader {
         self.files.close_file();
     }
 
-    /// Moves archived files that the database does not know back to the drop folder. Only files with unknown names are
-    /// opened, because new files wait meanwhile and the archive may be large.
+    /// Moves archived files that are missing from the file history, as after a database restore, back to the drop folder. Files
+    /// whose name is in the history are not opened, because the archive may be large and new files wait meanwhile. Stops at the
+    /// first name that is taken in the drop folder.
     async fn requeue_unknown_files(&mut self) -> Result<(), Error> {
         let (mut entries, read_times) = self.list_stored_files().await?;
         entries.retain(|entry| entry.folder == DONE && read_times.time_by_name(&entry.name).is_none());
@@ -307,8 +310,8 @@ impl Source for FileRereader {
         Ok(())
     }
 
-    /// Returns the start of the reread for any `since` value, because archived files are instead filtered by time when they are
-    /// listed.
+    /// Always returns the empty position, which starts the reread at its first file. The arguments are ignored, because
+    /// archived files are filtered by time when they are listed.
     fn since(&self, _: &str, _: &Position) -> Option<Position> {
         Some(Position::default())
     }

@@ -19,8 +19,8 @@ pub(super) struct FileRetries {
 }
 
 impl FileRetries {
-    /// Notes that reading the current file failed with `error`. Returns whether later files may continue without it, which is
-    /// the case from its second disk error.
+    /// Notes that reading the current file failed with `error`, and returns whether to skip that file so that later files can
+    /// be read. Returns `true` only if this is a disk error and the file has had one before.
     pub fn should_skip(&mut self, error: &Error) -> bool {
         self.current.take().is_some_and(|file| is_folder_error(error) && !self.failed.insert(file))
     }
@@ -47,8 +47,9 @@ pub(super) fn is_folder_error(error: &Error) -> bool {
 }
 
 impl FileSource {
-    /// Passes on `found`, the result of an operation on `file`, but returns `Ok(None)` if it is that file's second disk error
-    /// while the folder can be listed. This keeps a broken file in the stored position from failing every read.
+    /// Turns a repeated disk error on `file` into `Ok(None)`, which tells the caller to skip the file. A successful result
+    /// `found` becomes `Some`. Other errors are passed on, as is a failure to list the folder. This keeps a broken file that
+    /// the stored position refers to from failing every read.
     pub(super) async fn skip_if_broken<T>(&mut self, file: &str, found: Result<T, Error>) -> Result<Option<T>, Error> {
         if found.as_ref().is_err_and(is_folder_error) {
             let folder = self.folder.clone();

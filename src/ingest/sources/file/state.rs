@@ -93,7 +93,7 @@ impl FilePosition {
         Position(serde_json::to_value(self).unwrap_or_default())
     }
 
-    /// Returns the SHA-256 of the content, without any prefix.
+    /// Returns the SHA-256 of the file's content: the part of its digest after the `/`, or the whole digest if there is none.
     pub fn content(&self) -> &str {
         content_of(&self.digest)
     }
@@ -145,8 +145,10 @@ pub struct FileHistory {
 }
 
 impl FileHistory {
-    /// Returns the digest that identifies a file in the history, normally its `content` hash. If the mapping script reads file
-    /// names and the content first arrived under another date or division, a hash of the content and those numbers is prefixed.
+    /// Returns the digest that identifies `file` in the file history, normally just its `content` hash.
+    ///
+    /// If the mapping script reads file names, the same content under another date or division code is different data. The
+    /// digest is then `<hash>/<content>`, where the hash also covers those numbers in the name.
     pub async fn digest(&self, file: &str, content: &str) -> Result<String, Error> {
         let first = if self.name_counts { history::file_name_of(&self.store, self.source(), content).await? } else { None };
         Ok(match first.and_then(|first| name::distinguishing_numbers(file, &first)) {
@@ -193,14 +195,15 @@ impl FileHistory {
         history::insert_files(&self.store, self.source(), &files).await
     }
 
-    /// Adds an entry under a synthetic digest to the file history, noting that reading this file stopped before its end. A new
-    /// delivery of its content then gets a new repeat count.
+    /// Stores in the file history that reading this file stopped before its end. If the same content is delivered again, it
+    /// then gets a higher repeat count (delivery number). The entry uses a synthetic digest, so the content does not count as
+    /// read.
     pub async fn record_interrupted(&self, state: &FilePosition) -> Result<(), Error> {
         self.add(&[FilePosition { file: String::new(), digest: interrupted_marker(&state.digest), ..state.clone() }]).await
     }
 
-    /// Returns the lowest repeat count (delivery number) that no interrupted read of this content has used, or 0 if none was
-    /// interrupted. Restarting an interrupted file under its old count would count its rows twice in reconciliation.
+    /// Returns the repeat count (delivery number) that follows that of the last interrupted read of this content, or 0 if none
+    /// was interrupted. Restarting an interrupted file under its old count would count its rows twice in reconciliation.
     pub async fn first_unused_repeat(&self, digest: &str) -> Result<u32, Error> {
         Ok(self.repeat_count(&interrupted_marker(digest)).await?.map_or(0, |repeat| repeat + 1))
     }

@@ -28,10 +28,11 @@ pub(super) struct UploadWaits {
 }
 
 impl FileSource {
-    /// If a file ends in the middle of a line, waits until its upload completes or it changes. Returns `false` if the hub stops
-    /// first.
+    /// If a file ends in the middle of a line, waits until its upload completes or it changes. Returns `true` to go on with the
+    /// file, and `false` if the hub is stopping.
     ///
-    /// All files of one poll share a single quiet period, so that a stream of such files cannot starve other source objects.
+    /// The waits of one poll add up to at most one quiet period (the time that an upload must stay unchanged), so that such
+    /// files cannot starve other source objects.
     pub(super) async fn wait_if_truncated(&mut self, name: &str) -> Result<bool, Error> {
         let remaining = quiet_period(self.folder.settle()).saturating_sub(self.folder.unchanged_for(name).max(self.waits.spent));
         // A file fetched by SFTP no longer grows.

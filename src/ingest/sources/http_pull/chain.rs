@@ -92,9 +92,9 @@ impl LinkChain {
         self.steps.entry(number + 1).or_insert(step)
     }
 
-    /// Returns `page` unchanged unless it is the second page and repeats the first, as from a server that ignores the page
-    /// number. It then becomes the end of the list if the first page's link shows that list was whole, or an error if paging
-    /// needs a cursor. `index` counts pages from 0.
+    /// Detects a server that ignores the page number, so that the second page (`index` 1) repeats the first. Returns an error
+    /// page if the first page offered a cursor. Returns `Page::PastEnd` if it was marked as the last and had more than
+    /// `page_size` rows. Otherwise returns `page`. Call it for the first page too.
     pub(super) fn unless_repeated(&mut self, index: u64, page: Page, link: &NextLink, page_size: u64) -> Page {
         let Page::Rows(rows, _) = &page else { return page };
         let content = fingerprint("", &rows.iter().map(|(row, _)| *row).collect::<Vec<_>>());

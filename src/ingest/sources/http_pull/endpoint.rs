@@ -56,7 +56,8 @@ pub(super) struct Endpoint {
 }
 
 impl Endpoint {
-    /// Returns whether the option `link` names where responses hold their next-page link. Paging then uses links only.
+    /// Returns whether the adapter's `link` option says where to find the next-page link in a response, as opposed to being
+    /// unset or off. Paging then uses links only.
     pub(super) fn names_link(&self) -> bool {
         self.link.as_deref().is_some_and(|location| location != link::OFF)
     }

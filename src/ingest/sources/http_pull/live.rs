@@ -113,7 +113,8 @@ fn infer_paging_options(url: &Url) -> toml::Table {
     options
 }
 
-/// Returns whether a path contains a fixed day, month or year, which every poll would send unchanged.
+/// Returns whether a URL path or its query contains a hard-coded day, month, year or timestamp, such as `?month=2017-07`. Every
+/// poll would send that value unchanged.
 pub fn has_time(path: &str) -> bool {
     let is_year = |value: &str| value.parse::<u16>().is_ok_and(|year| (1900..2100).contains(&year));
     let (base_path, query) = path.split_once('?').unwrap_or((path, ""));
@@ -145,7 +146,8 @@ fn is_one_of(name: &str, names: &str) -> bool {
     names.split(' ').any(|one| name.rsplit('.').next() == Some(one))
 }
 
-/// Removes and returns the first integer parameter whose normalized name and value satisfy `fits`.
+/// Removes from the query `pairs` the first parameter with an integer value that satisfies `fits`, and returns its name and
+/// value. `fits` receives the name in lowercase, without `_` and `-`.
 fn take_parameter(pairs: &mut Vec<(String, String)>, fits: impl Fn(&str, i64) -> bool) -> Option<(String, i64)> {
     let (at, number) = pairs.iter().enumerate().find_map(|(at, (name, value))| {
         let number: i64 = value.parse().ok()?;

@@ -50,7 +50,8 @@ struct Options {
     scope: Option<String>,
 }
 
-/// Creates the HTTP pull sources of one system. Defaults are in parentheses.
+/// Creates the HTTP pull sources of one system, one per source object (polled endpoint). `env` supplies the variables in paths.
+/// In the options below, defaults are in parentheses.
 ///
 /// - Source: `base` (a URL) and `timeout` (`60s`).
 /// - Fixed token: `token` and `token_header` (`authorization`, with `Bearer`).

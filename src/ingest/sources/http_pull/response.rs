@@ -102,8 +102,8 @@ impl Endpoint {
         Err(fault.hint("check the token and the parameters, or ask the operator of the service"))
     }
 
-    /// Returns whether `value`, found where the array of rows should be, is a single row, meaning that it has the `updated`
-    /// field. Any other object there describes a failure.
+    /// Returns whether `value`, found where the response's array of rows should be, is a single row. It is if it has the
+    /// change-time field named by the `updated` option. Any other object there describes a failure.
     fn is_row(&self, value: &Value) -> bool {
         jsonfile::field(value, &self.updated).is_some()
     }
@@ -167,8 +167,8 @@ impl Endpoint {
     }
 }
 
-/// Returns whether the rows are numbered members, as in `{"0": {…}, "2": {…}}`. Treated as one row without a key, all of them
-/// would be lost.
+/// Returns whether the rows came as a JSON object with numeric keys, as in `{"0": {…}, "2": {…}}`, instead of an array. If that
+/// object were taken for a single row, all the rows in it would be lost.
 fn is_numbered(rows: &Value) -> bool {
     let is_row = |(name, row): (&String, &Value)| name.parse::<u64>().is_ok() && row.is_object();
     rows.as_object().is_some_and(|rows| !rows.is_empty() && rows.iter().all(is_row))

@@ -98,8 +98,9 @@ impl PushEndpoint {
         self.warn_missing_id.swap(false, Ordering::Relaxed)
     }
 
-    /// Parses a pushed request body into a batch of rows, whose origins include `delivery`, the hashed delivery id. An XML body
-    /// whose rows seem renamed gives one bad row. An invalid body gives the HTTP error response.
+    /// Parses a pushed request body into a batch of rows. Each row's origin is `push/<delivery>#<number>`, where `delivery` is
+    /// the hashed delivery id. An XML body that has no rows, but has the key fields in another element, gives one bad row. An
+    /// invalid body gives the HTTP error response.
     pub(super) fn parse_batch(&self, delivery: &str, body: &[u8], limits: &Limits) -> Result<Batch, Problem> {
         let rows = self.body_format.rows(body, limits)?;
         if rows.is_empty() {
@@ -116,11 +117,11 @@ impl PushEndpoint {
         Ok(Batch { rows: rows.into_iter().enumerate().map(row).collect(), ..Batch::default() })
     }
 
-    /// Builds a dead letter for an XML body without rows in which another element has the key fields. Returns `None` for JSON,
-    /// or if no such element exists.
+    /// Builds a dead letter for an XML body that has no rows, but has the key fields in some other element, as when the sender
+    /// has renamed the row element. Returns `None` for JSON, or if there is no such element.
     ///
-    /// The request is not rejected, because it may be a heartbeat with a number. The whole body is kept, because the sender
-    /// will not repeat it.
+    /// The request is not rejected, because it may be a heartbeat with a serial number. The dead letter keeps the whole body,
+    /// because the sender will not resend it.
     fn renamed_rows_dead_letter(&self, body: &[u8]) -> Option<BadRow> {
         let BodyFormat::Xml(rules, parent_rules) = &self.body_format else { return None };
         let (candidate, hint) = if xml::document(body, &rules.clone().with_key_fields(&self.key)).ok()?.seems_renamed {
@@ -145,8 +146,9 @@ impl PushEndpoint {
         Some(BadRow { object: self.object.clone(), origin, faults, raw: STANDARD.encode(body) })
     }
 
-    /// Returns whether `list`, the XML element that should contain the rows, itself has all key fields, either as children or
-    /// inside embedded XML or JSON text.
+    /// Returns whether `list`, the XML element that should be the rows' parent, seems to hold a row's data itself. Every key
+    /// field must be named in its embedded XML or JSON text, or be its child. An element with only the key fields does not
+    /// count: it is more likely an empty request with a serial number.
     fn contains_row(&self, list: &Value) -> bool {
         let text = list["#text"].as_str().filter(|text| text.trim_start().starts_with(['<', '{', '[']));
         let is_named = |name: &str| text.is_some_and(|text| text.contains(name.rsplit(['.', '@']).next().unwrap_or(name)));

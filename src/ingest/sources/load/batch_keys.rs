@@ -57,8 +57,8 @@ pub(super) struct KeyState {
 }
 
 impl BatchKeys {
-    /// Adds the key and sequence of each upsert or delete that a row was mapped to, so that a full load can later tell which
-    /// records have vanished. `key` names the source's key columns.
+    /// Adds to this batch the record key and sequence (version number) of each upsert or delete in `outputs`, which were mapped
+    /// from `row`. A later full load uses them to find the records that have vanished. `key` names the source's key columns.
     pub fn mapped(&mut self, hash: &KeyedHash, key: &[String], row: &Row, outputs: &[Mapped]) {
         let (data, row) = (&row.data, id_of_data(hash, key, &row.data));
         if !outputs.is_empty() {
@@ -78,8 +78,9 @@ impl BatchKeys {
         }
     }
 
-    /// Checks the key of a mapped row, whose id is `id`, for rounded digits or lost characters, and notes any damage. A mapping
-    /// script may accept such a key, but the record under the correct key must still not be deleted.
+    /// Checks the `key` columns of a successfully mapped row for damage: a number rounded to `2.2E+17`, or `?` for a lost
+    /// character. Notes any damage in this batch, so that a full load does not delete the record stored under the correct key.
+    /// `id` is the row's id.
     fn check_key(&mut self, hash: &KeyedHash, key: &[String], data: &RowData, id: &str) {
         let parts = match data.cells() {
             Some(_) => key.iter().map(|column| data.text(column).unwrap_or_default().trim().to_owned()).collect(),
@@ -96,8 +97,9 @@ impl BatchKeys {
         }
     }
 
-    /// Notes a row that the mapping script rejected with `faults`, so that a full load does not delete its earlier records. The
-    /// row also becomes a suspect: if its key is unknown, that key is either new or damaged. `key` names the key columns.
+    /// Notes a row that the mapping script rejected with `faults`, so that a full load does not delete the records that it
+    /// produced earlier. Also queues its key for a later check, because a key that is not stored yet may be new or damaged.
+    /// `key` names the key columns.
     pub fn rejected(&mut self, hash: &KeyedHash, key: &[String], data: &Value, faults: &[Fault]) {
         let first = self.unmapped.len();
         self.unmapped(hash, key, data);
@@ -132,8 +134,9 @@ impl BatchKeys {
     }
 }
 
-/// Whether a record's time is more than 366 days ahead, and so must not be taken as the time of its file. Otherwise the keys of
-/// later deltas would vanish, and no deleted key could ever return.
+/// Returns whether a record is versioned by its time, and that time is more than 366 days ahead. Such a time must not become
+/// the version of the record's full load. That load would delete the keys of later deltas, and no deleted key could ever
+/// return.
 fn is_far_ahead(output: &Mapped) -> bool {
     output.sequence > super::horizon() && output.is_ordered_by_time()
 }
@@ -147,8 +150,8 @@ fn row_id(hash: &KeyedHash, key: &[String], data: &Value) -> String {
     id_of(hash, key.iter().map(|column| part(data, column).map(normalize_key)))
 }
 
-/// Returns the value of the key column `column` in a row, or `None` if it is missing. For an XML element with attributes it is
-/// the text, because a server may not always send the type attribute.
+/// Returns the value of the key column `column` in a row, or `None` if it is missing. For an XML element with attributes,
+/// returns only its text, because a server may send a type attribute only some of the time.
 fn part<'a>(data: &'a Value, column: &str) -> Option<&'a Value> {
     field(data, column).map(text_of)
 }
@@ -185,9 +188,10 @@ fn lost_char_count(key: &[String], data: &Value) -> usize {
     key.iter().filter_map(|column| part(data, column)?.as_str()).map(|text| text.matches(REPLACEMENT_CHARS).count()).sum()
 }
 
-/// Returns the row ids that a key may have had before it lost one character: `K?` is any of `K0` to `KZ`. Only the deletions of
-/// those rows wait while this row is rejected. Keys are stored as hashes, so each candidate must be tried. Empty unless exactly
-/// one character was lost, because more would give too many.
+/// Returns the row ids that a key may have had before it lost one character: `K?` gives the ids of `K0` to `K9` and `KA` to
+/// `KZ`. Empty unless exactly one character was lost, because more would give too many.
+///
+/// A full load then spares only those rows from deletion. Keys are stored as hashes, so each candidate must be tried.
 fn candidate_ids(hash: &KeyedHash, key: &[String], data: &Value) -> Vec<String> {
     if lost_char_count(key, data) != 1 {
         return Vec::new();
@@ -200,8 +204,9 @@ fn candidate_ids(hash: &KeyedHash, key: &[String], data: &Value) -> Vec<String> 
     ('0'..='9').chain('A'..='Z').map(id).collect()
 }
 
-/// Normalizes what exports and spreadsheets change in a key: surrounding blanks, leading zeros, case and number type. If two keys
-/// become equal, the deletion of one waits while the other row is rejected.
+/// Normalizes a key value, so that reformatting by an export or spreadsheet does not change it. Numbers become strings, and
+/// strings are trimmed, uppercased and stripped of leading zeros. If two different keys become equal, rejecting one row only
+/// postpones the deletion of the other.
 fn normalize_key(value: &Value) -> Value {
     match value {
         Value::String(text) => Value::String(text.trim().trim_start_matches('0').to_ascii_uppercase()),

@@ -19,7 +19,8 @@ pub(super) struct Suspect {
     pub shape: Option<String>,
 }
 
-/// A key with every digit replaced by `0`. A key that was truncated, padded or garbled has another shape than its neighbours.
+/// Returns the pattern of a key: its `parts` joined by newlines, with every digit replaced by `0`, so that `AB123` gives
+/// `AB000`. A truncated, padded or garbled key has a different pattern from the valid keys.
 pub(super) fn shape(parts: &[String]) -> String {
     parts.join("\n").chars().map(|c| if c.is_ascii_digit() { '0' } else { c }).collect()
 }
@@ -34,8 +35,9 @@ pub(super) fn is_rounded(text: &str) -> bool {
     is_notation && exponent.parse::<usize>().is_ok_and(|digits| digits > fraction.len())
 }
 
-/// Counts the possibly damaged keys of a batch that must hold back the deletions of the full load with the id `full`.
-/// `valid_shapes` are the digit patterns of the batch's other keys. Call it before the keys of the batch are stored.
+/// Counts the `suspects` whose key may be a damaged form of a stored key. They hold back the deletions of the full load with
+/// the id `full`. A suspect is cleared if it matches a stored row, or if its digit pattern is in `valid_shapes`, those of the
+/// batch's valid keys. Call it before storing the batch's keys.
 pub(super) async fn count_damaged(
     tx: &mut Tx,
     keys: KeySet<'_>,

@@ -14,14 +14,14 @@ pub async fn list(store: &Store, state: Option<&str>, limit: i64) -> Result<Vec<
     Ok(loads.into_iter().map(|load| Summary { file: redact_numbers(&load.file), ..load }).collect())
 }
 
-/// Lets a held full load delete the records that it lacked, and logs the decision. A running hub deletes them at its next poll.
-/// Returns `false` if the load is no longer held.
+/// Approves the deletions of a full load that is held for an operator's decision, and logs that decision. At its next poll, a
+/// running hub deletes the records that are missing from the load. Returns `false` if the load is no longer held.
 pub async fn release(store: &Store, load: &Summary, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
     decide(store, load, reason, LoadState::Deleting, "load-release", by).await
 }
 
-/// Cancels the deletions of a held full load, and logs the decision. The records that it lacked stay until a later full load
-/// decides. Returns `false` if the load is no longer held.
+/// Cancels the deletions of a full load that is held for an operator's decision, and logs that decision. The records missing
+/// from the load stay, unless a later full load deletes them. Returns `false` if the load is no longer held.
 pub async fn drop_load(store: &Store, load: &Summary, reason: &str, by: Actor<'_>) -> Result<bool, Error> {
     decide(store, load, reason, LoadState::Dropped, "load-drop", by).await
 }

@@ -72,9 +72,10 @@ impl KeyStore<'_> {
         loads::upsert_keys(tx, self.key_set(), &present, &full, first).await
     }
 
-    /// Returns the id of another full load that must count the keys being stored as present, or an empty string. That is an
-    /// unfinished deletion scan, since no key is too new for it to delete, or the pending load of a file being reread, which
-    /// had rejected these rows.
+    /// Returns the id of another full load that must not delete the keys being stored, or an empty string if there is none.
+    ///
+    /// That is either an unfinished deletion scan (a read of all the source's keys), which would delete even the newest keys,
+    /// or the pending original load of a file being reread, which had rejected these rows.
     async fn pending_load_id(&self, tx: &mut Tx) -> Result<String, Error> {
         let original_id = self.load.original_id.as_deref().unwrap_or_default();
         Ok(loads::pending_scan_or(tx, self.key_set(), original_id).await?.unwrap_or_default())

@@ -13,24 +13,27 @@ use crate::repository::loads::{self, DatedFile, LoadId};
 use db::{Error, Tx};
 use model::clock;
 
-/// Returns the day in a file's name, for comparison with later arrivals. A future day is ignored as a typo, because it would make
-/// all other files late.
+/// Returns the date in the name of the load's file, such as `20170701`, or an empty string if there is none. A future date also
+/// gives an empty string: it is a typo, and would make all other files count as late.
 pub(super) fn day(load: &Load) -> &str {
     let today = clock::today_in_digits();
     load.dated.as_ref().map(|dated| dated.day.as_str()).filter(|day| *day <= today.as_str()).unwrap_or_default()
 }
 
-/// Returns the sequence (version number) from `newest`, the sequence and time of a batch's newest record. Returns `i64::MAX` if
-/// that record is dated after the day in the file name, and `i64::MIN` if there is no record.
+/// Returns the sequence (version number) of a batch's newest record, given in `newest` with its time. Returns `i64::MAX` if
+/// that time is after the date in the file name, which is then not to be trusted. Returns `i64::MIN` if the batch has no
+/// record.
 fn confirmed_sequence(dated: &Dated, newest: Option<&(i64, String)>) -> i64 {
     let Some((sequence, time)) = newest else { return i64::MIN };
     let day: String = time.chars().filter(char::is_ascii_digit).take(dated.day.len()).collect();
     if day > dated.day { i64::MAX } else { *sequence }
 }
 
-/// Returns the id of the file's load if the file arrived after a full file of a later day, and stores its progress. The file
-/// then stays late to its end, whatever is decided about the later load: with half of its keys marked as present, it would
-/// delete the other half.
+/// Checks whether the file is late, meaning that it arrived after a full file of a later day. If so, stores the progress of its
+/// load and returns the load's id. Otherwise returns `None`.
+///
+/// A late file stays late to its end, whatever happens to the later load. Otherwise only some of its keys would be marked as
+/// present, and it would delete the rest.
 pub(super) async fn late_load_id<'a>(
     tx: &mut Tx,
     system: &str,

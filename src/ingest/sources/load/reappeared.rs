@@ -10,11 +10,10 @@ use crate::repository::loads::{self, KeySet, OtherLoad};
 use db::{Error, Store};
 use model::event::System;
 
-/// Returns the sequences (version numbers) with which earlier full files deleted the records that they lacked. Empty unless
-/// `load` is the latest full file by the day in its name.
+/// Returns the sequences (version numbers) of the deletions made by earlier full files, for recognizing deleted records that
+/// reappear in `load`. Empty unless `load` is a full file, and no file of another name has the same or a later date.
 ///
-/// A file that was read before under the same name counts as earlier whatever its day, because it was corrected or its upload
-/// continued.
+/// A file that was read before under the same name always counts as earlier, because it was corrected or its upload continued.
 pub async fn deletions(store: &Store, system: &System, load: Option<&Load>) -> Result<BTreeSet<i64>, Error> {
     let Some(load) = load else { return Ok(BTreeSet::new()) };
     let day = late_files::day(load);

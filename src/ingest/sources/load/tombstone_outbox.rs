@@ -39,9 +39,11 @@ pub async fn insert_tombstones(tx: &mut Tx, secrets: &Keys, keys: KeySet<'_>, de
     loads::insert_outbox_entries(tx, keys, &entries).await
 }
 
-/// Removes a system's deletion events from the outbox once a router has counted them, or once their record has reappeared,
-/// which a late deletion would undo. A record from a reread older file has not reappeared. For a replayed deletion, only its
-/// dead letter shows that it was counted.
+/// Removes a system's deletion events from the outbox if they no longer need resending. That is so once a router has counted
+/// the event, or once its record has reappeared in the source and must not be deleted again.
+///
+/// Rereading an older file does not make a record reappear. For a replayed deletion, its dead letter is the proof that it was
+/// counted.
 pub async fn sweep(store: &Store, system: &str) -> Result<(), Error> {
     let mut after = String::new();
     loop {

@@ -35,13 +35,15 @@ impl RejectionStore {
         Self { store: store.clone(), hash: KeyedHash::new(&keys.derive("refused logins")), system: system.to_owned() }
     }
 
-    /// Runs `work` with this store in effect for all of its logins.
+    /// Wraps the future `work` so that its logins save and load their rejections through this store. A login backoff then
+    /// survives a restart.
     pub fn scope<F: Future>(self, work: F) -> TaskLocalFuture<Self, F> {
         CURRENT_STORE.scope(self, work)
     }
 }
 
-/// Returns the hint text that explains how to end the backoff. It is empty outside a polling loop, where a restart ends it.
+/// Returns an error hint that says to end the login backoff with `civilhub adapter read-now`. Returns an empty string outside a
+/// polling loop, where the backoff is not stored and a restart ends it.
 pub(super) fn reset_hint() -> String {
     let hint = |rejections: &RejectionStore| {
         format!("`civilhub adapter read-now {}` ends the backoff, but a restart does not; ", rejections.system)
@@ -49,10 +51,11 @@ pub(super) fn reset_hint() -> String {
     CURRENT_STORE.try_with(hint).unwrap_or_default()
 }
 
-/// Loads the last rejected login of the account `name` with its remaining backoff, which is zero if an operator has since
-/// requested a poll of this source system. Returns `None` if none is stored or readable.
+/// Loads the last rejected login of the account `name`, with its remaining backoff. The backoff is zero if an operator has
+/// since requested a poll of this source system. Returns `None` if no rejection is stored or readable.
 ///
-/// Requests for other systems must not count. A job that makes one before each start would get this account locked.
+/// Poll requests for other systems do not end the backoff. Otherwise a job that sends one before each start would get this
+/// account locked.
 pub(super) async fn load_rejection(name: &str) -> Option<Box<LoginRejection>> {
     let rejections = CURRENT_STORE.try_with(RejectionStore::clone).ok()?;
     let stored = history::rejected_login(&rejections.store, &rejections.hash.hex(name), &rejections.system).await;

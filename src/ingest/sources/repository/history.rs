@@ -131,7 +131,8 @@ pub(crate) struct SystemFileRead {
     pub at: i64,
 }
 
-/// Returns the name and read time of every named file read for a source system, unordered.
+/// Returns the source object, name and read time of every file read for a source system, unordered. History entries without a
+/// file name are only markers, and are left out.
 pub(crate) async fn system_file_reads(store: &Store, system: &str) -> Result<Vec<SystemFileRead>, Error> {
     let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
     let rows = store.read(sql, &[system.into()]).await?;
@@ -223,8 +224,9 @@ pub async fn save_columns(tx: &mut Tx, system: &str, objects: Vec<(&str, Vec<Str
     tx.execute(sql, &[(&rows).into(), system.into(), clock::millis().into()]).await.map(drop)
 }
 
-/// Deletes the stored list of unread sheets for one series of Excel workbooks. Also deletes the lists of all series whose name
-/// starts with `prefix` that were saved before `expired` (Unix milliseconds).
+/// Deletes the stored numbers of the sheets that no source object reads, for one `series` of workbooks (the same export on
+/// different dates). Also deletes those of every series whose name starts with `prefix` and that was saved before `expired`
+/// (Unix milliseconds).
 pub(crate) async fn delete_unread_sheets(
     store: &Store,
     series: SourceObject<'_>,
@@ -235,7 +237,8 @@ pub(crate) async fn delete_unread_sheets(
     store.write(sql, &[series.system.into(), series.object.into(), prefix.into(), expired.into()]).await.map(drop)
 }
 
-/// Stores the numbers of the sheets that were not read in one series of Excel workbooks, as of `at` (Unix milliseconds).
+/// Stores the numbers of the `sheets` that no source object reads, for one `series` of workbooks (the same export on different
+/// dates). Replaces any earlier list. `at` is the time of saving, in Unix milliseconds.
 pub(crate) async fn save_unread_sheets(store: &Store, series: SourceObject<'_>, sheets: &[usize], at: i64) -> Result<(), Error> {
     let sql = "INSERT INTO source_columns (system, object, columns, at) VALUES ($1, $2, $3, $4) \
                    ON CONFLICT (system, object) DO UPDATE SET columns = excluded.columns, at = excluded.at";
@@ -276,8 +279,11 @@ pub(crate) async fn delete_rejected_login(store: &Store, account: &str) -> Resul
     store.write("DELETE FROM login_refused WHERE account = $1", &[account.into()]).await.map(drop)
 }
 
-/// Deletes about `batch` of the oldest push idempotency ids accepted before `before` (Unix milliseconds), and returns their
-/// number. The SQL names a range, for which PostgreSQL uses the index. With one unknown bound it would scan the table.
+/// Deletes about `batch` of the oldest idempotency ids of HTTP pushes accepted before `before` (Unix milliseconds), and returns
+/// how many it deleted.
+///
+/// The SQL gives both a lower and an upper bound, so that PostgreSQL uses the index. With only a computed upper bound it would
+/// scan the table.
 pub async fn delete_oldest_pushes(store: &Store, before: i64, batch: u64) -> Result<u64, Error> {
     let sql = format!(
         "DELETE FROM push_seen WHERE at BETWEEN 0 AND COALESCE((SELECT at FROM push_seen WHERE at < $1 ORDER BY at LIMIT 1 \

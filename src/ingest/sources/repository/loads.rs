@@ -94,8 +94,9 @@ impl ComparedLoad<'_> {
         first.into_iter().chain(rest).collect()
     }
 
-    /// Returns the SQL parameter that limits which record keys may be deleted: a late file's own load id, for only the keys
-    /// that it introduced, or an empty string for any key.
+    /// Returns the SQL parameter that restricts which record keys this load may delete. A late file (one that arrived after a
+    /// full file of a later day) may delete only the keys that it introduced, and gives its own load id. Other loads give an
+    /// empty string, meaning no restriction.
     fn introduced_by(self) -> Arg {
         Arg::from(if self.is_late { self.id } else { "" })
     }
@@ -158,8 +159,8 @@ pub async fn count_held(store: &Store, system: &str) -> Result<u64, Error> {
     Ok(rows.first().and_then(|row| u64::try_from(row.int(0)).ok()).unwrap_or_default())
 }
 
-/// Moves a held full load to `state`, and returns the number of known record keys that it lacked. Returns `None` if the load is
-/// not held.
+/// Stores an operator's decision on a full load whose deletions await approval, by setting its `state` and `note`. Returns the
+/// number of stored record keys that are missing from the load, or `None` if the load was not awaiting approval.
 pub(crate) async fn resolve_held(tx: &mut Tx, load: LoadId<'_>, state: LoadState, note: &str) -> Result<Option<i64>, Error> {
     let sql = "UPDATE full_load SET state = $4, note = $5, at = $6 WHERE system = $1 AND object = $2 AND id = $3 AND state = 'held' \
                RETURNING vanished";
@@ -192,8 +193,9 @@ pub(crate) struct PresentKey<'a> {
     pub tombstone: String,
 }
 
-/// Stores record keys and marks them as contained in the full load `load_id`. An empty `load_id` keeps the existing mark. A
-/// stale version does not replace the stored sequence or tombstone. New keys count as introduced by the load `first_load`.
+/// Inserts or updates record keys, and marks them as present in the full load `load_id`. An empty `load_id` keeps the existing
+/// mark. A key's stored sequence (version number) and tombstone (prepared deletion event) are not replaced by older ones. New
+/// keys are recorded as introduced by the load `first_load`.
 pub(crate) async fn upsert_keys(
     tx: &mut Tx,
     keys: KeySet<'_>,
@@ -234,8 +236,9 @@ pub(crate) async fn latest_pending(tx: &mut Tx, keys: KeySet<'_>) -> Result<Opti
     Ok(tx.read(sql, &[keys.system.into(), keys.name.into()]).await?.first().map(|row| row.text(0)))
 }
 
-/// Returns the id of the key set's latest unfinished deletion scan, or `load_id` if that full load's deletions are pending and
-/// it is newer. Returns `None` if there is neither.
+/// Returns the id of the key set's most recently updated load that may still delete records, or `None`. Only two kinds are
+/// considered: unfinished deletion scans (reads of all the source's keys), and the full load `load_id` if it is read but has
+/// not finished deleting.
 pub(crate) async fn pending_scan_or(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 \
              AND (state = 'reading' AND sequence = $3 OR state IN ('ended', 'held', 'deleting') AND behind = 0 AND (sequence = $3 OR id = $4)) \
@@ -289,8 +292,9 @@ pub(crate) async fn save_progress(tx: &mut Tx, progress: LoadProgress<'_>) -> Re
     tx.execute(sql, &args).await.map(drop)
 }
 
-/// Marks the key set's full loads with pending deletions as superseded, except `load_id`, so that they delete nothing more. The
-/// load of a late file that is not decided yet stays.
+/// Marks as superseded the key set's full loads that are read but have not finished their deletions, except `load_id`. They
+/// then delete nothing more. A late file (one that arrived after a full file of a later day) is spared until it has been
+/// compared with the stored keys.
 pub(crate) async fn supersede_pending(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<(), Error> {
     let sql = "UPDATE full_load SET state = 'superseded' \
                      WHERE system = $1 AND keys = $2 AND id <> $3 AND (state IN ('held', 'deleting') OR state = 'ended' AND behind = 0)";
@@ -311,8 +315,9 @@ pub(crate) struct UnmatchedCount {
     pub accepted: i64,
 }
 
-/// Adds `counts` (occurrences by row id) to the number of times that each damaged record key occurs in the full load `load_id`,
-/// and returns each key's totals.
+/// Counts the possibly damaged record keys of the full load `load_id`, by adding `counts` (occurrences by row id) to the stored
+/// numbers. Returns two totals per key: its occurrences in this load (`found`), and in the last completed load that had it
+/// (`accepted`).
 pub(crate) async fn add_unmatched(
     tx: &mut Tx,
     keys: KeySet<'_>,
@@ -341,8 +346,11 @@ pub(crate) struct DatedFile<'a> {
     pub sequence: i64,
 }
 
-/// Registers `file` as a late load if a full load of a later day is already held, deleting or done. The late load takes that
-/// load's time, `max_drop` limit and number of unread rows.
+/// Registers `file` as a late load if a full load of a later day has already been compared with the stored keys: its deletions
+/// await approval, are running or are done. Otherwise does nothing.
+///
+/// The late load copies that load's time and `max_drop` deletion limit, and counts that load's unreadable and rejected rows as
+/// its own unreadable rows.
 pub(crate) async fn begin_late_load(tx: &mut Tx, file: &DatedFile<'_>) -> Result<(), Error> {
     // A held load deletes these keys itself when it is released, and a load with rejected rows may have contained them.
     // `sequence` stays `NEVER`, so that no statement takes this load for a later file or for a part of one.
@@ -370,8 +378,9 @@ pub(crate) async fn is_late(tx: &mut Tx, load: LoadId<'_>) -> Result<bool, Error
     Ok(!tx.read(sql, &load.args_with([])).await?.is_empty())
 }
 
-/// Sets the state of a load that is being read and arrived after a full file of a later day. It will delete nothing unless that
-/// file's sequence is above `newest`, the sequence of this batch's newest record.
+/// Sets the `state` of a late load (a file that arrived after a full file of a later day) while it is being read. Also cancels
+/// all its deletions, unless the later file's sequence (version number) is above `newest`, the sequence of this batch's newest
+/// record.
 pub(crate) async fn save_late_progress(tx: &mut Tx, load: LoadId<'_>, state: LoadState, newest: i64) -> Result<(), Error> {
     let sql = "UPDATE full_load SET state = $4, behind = CASE WHEN behind > $5 THEN behind ELSE $6 END \
                        WHERE system = $1 AND object = $2 AND id = $3 AND state = 'reading'";
@@ -488,8 +497,9 @@ pub struct LoadLimits {
     pub max_drop: i64,
 }
 
-/// Returns a full load's number of unread rows and its `max_drop` limit. Returns `None` if the load is not in the key set
-/// `keys`, is still being read or is superseded.
+/// Returns the two numbers that decide whether a full load's deletions need approval: its count of unreadable or keyless rows,
+/// and its `max_drop` deletion limit. Returns `None` if the load is not in the key set `keys`, is still being read or is
+/// superseded.
 pub async fn limits(store: &Store, load: LoadId<'_>, keys: &str) -> Result<Option<LoadLimits>, Error> {
     let sql = "SELECT unread, max_drop FROM full_load WHERE system = $1 AND object = $2 AND id = $3 AND keys = $4 \
                AND state NOT IN ('reading', 'superseded')";
@@ -497,8 +507,9 @@ pub async fn limits(store: &Store, load: LoadId<'_>, keys: &str) -> Result<Optio
     Ok(rows.first().map(|row| LoadLimits { unread: row.int(0), max_drop: row.int(1) }))
 }
 
-/// Returns the id and number of unread rows of each other part of a full load (a load of the same time or day) that has any. If
-/// `load` is a late file, rejected rows count too.
+/// Returns the other parts of a multi-file export (full loads with the same time or day as `load`) that had unreadable or
+/// keyless rows. Each pair is a load id and the number of such rows. If `load` arrived after a full file of a later day, all
+/// rejected rows count.
 pub async fn parts_with_unread_rows(store: &Store, load: ComparedLoad<'_>) -> Result<Vec<(String, i64)>, Error> {
     let sql = format!(
         "SELECT p.id, p.unread + p.refused * $5 FROM full_load p \
@@ -550,8 +561,8 @@ pub struct KeyCounts {
     pub vanished: i64,
 }
 
-/// Counts the record keys known before a full load, and how many of them it lacks. The `i64` is the number of those missing
-/// keys that only a late file contained.
+/// Counts the record keys that were stored before a full load, and how many of them are missing from it. The `i64` counts those
+/// missing keys that only ever appeared in a late file (one that arrived after a full file of a later day).
 pub async fn count_keys(store: &Store, load: ComparedLoad<'_>) -> Result<(KeyCounts, i64), Error> {
     let vanished = format!(
         "(first_load <> $3 OR first_load = $5) AND load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHER_PARTS}) \
@@ -573,8 +584,9 @@ pub async fn count_keys(store: &Store, load: ComparedLoad<'_>) -> Result<(KeyCou
     Ok((counts, from_late_files))
 }
 
-/// Moves a full load from `ended` to `state`, and stores `counts` and the sequence and time from the `ended` argument. A late
-/// file keeps its sequence.
+/// Stores the result of comparing a fully read load with the stored keys: its new `state`, the `counts`, and the sequence
+/// (version number) and time in `ended`. A file that arrived after a full file of a later day keeps its old sequence. Does
+/// nothing unless the load is in the `Ended` state.
 pub async fn save_decision(
     tx: &mut Tx,
     load: LoadId<'_>,
@@ -596,15 +608,16 @@ pub async fn save_decision(
     tx.execute(sql, &args).await.map(drop)
 }
 
-/// Marks the key set's full loads that are held or were never read to their end as superseded, except `load_id`.
+/// Marks the key set's other full loads as superseded if their deletions await an operator's approval or they were never read
+/// to their end. They then delete nothing. The load `load_id` is not changed.
 pub async fn supersede_held_or_unfinished(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<(), Error> {
     let sql =
         "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id <> $3 AND state IN ('held', 'reading')";
     tx.execute(sql, &[keys.system.into(), keys.name.into(), load_id.into()]).await.map(drop)
 }
 
-/// Marks the still undecided loads of the deletion scan `load_id` as superseded. A scan has one load for each source object
-/// (table or endpoint) of the key set.
+/// Marks as superseded the loads of the deletion scan `load_id` that are read but not yet compared with the stored keys. A
+/// deletion scan reads all keys of a source, and has one load for each table or endpoint of the key set.
 pub async fn supersede_rest_of_scan(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<(), Error> {
     let sql = "UPDATE full_load SET state = 'superseded' WHERE system = $1 AND keys = $2 AND id = $3 AND state = 'ended'";
     tx.execute(sql, &[keys.system.into(), keys.name.into(), load_id.into()]).await.map(drop)

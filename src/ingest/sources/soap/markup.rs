@@ -4,7 +4,8 @@ use std::borrow::Cow;
 
 use quick_xml::{Reader, events::BytesStart};
 
-/// Creates a parser as lenient as the row decoder. Also returns the text to which its offsets refer.
+/// Creates an XML parser for `text` that tolerates a bare `&`, as the row decoder does. Also returns `text` without its byte
+/// order mark, because the parser's offsets refer to that string.
 pub fn parser(text: &str) -> (Reader<&[u8]>, &str) {
     let text = text.trim_start_matches('\u{feff}');
     let mut reader = Reader::from_str(text);

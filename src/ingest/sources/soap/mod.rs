@@ -112,8 +112,8 @@ fn first_page() -> u64 {
     1
 }
 
-/// Creates the SOAP sources of one system. `unresolved` is `source` before its secrets were resolved. Defaults are in
-/// parentheses.
+/// Creates the SOAP sources of one system, one per source object (operation). `unresolved` is `source` before its secrets were
+/// resolved. In the options below, defaults are in parentheses.
 ///
 /// - Source: `url`, `namespace`, `version` (`1.1` or `1.2`), `timeout` (`60s`), `token` and `token_header`. `qualified` puts
 ///   parameters in the namespace, and `parameters` are sent with every operation.

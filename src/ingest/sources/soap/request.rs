@@ -65,7 +65,9 @@ pub struct RequestTemplate {
 }
 
 impl RequestTemplate {
-    /// Builds and validates the template.
+    /// Builds the template for an operation's SOAP requests. `qualified` puts the parameter elements in `namespace` too.
+    /// `action` defaults to `<namespace>/<operation>`. Fails for an invalid XML name or unknown placeholder, or if no parameter
+    /// contains `{page}`.
     ///
     /// # Errors
     /// Returns an error for each invalid XML name or unknown placeholder, and if no parameter has `{page}`.
@@ -141,7 +143,8 @@ impl RequestTemplate {
     }
 }
 
-/// Returns the end and start tags needed to move from one element path to another.
+/// Returns the XML tags that close the open elements `from` and open the elements `to`, skipping their common ancestors. Going
+/// from `a/b` to `a/c` gives `</b><c>`.
 fn transition_tags(from: &[&str], to: &[&str]) -> String {
     let shared = from.iter().zip(to).take_while(|(one, other)| one == other).count();
     let ends = from.iter().skip(shared).rev().map(|name| format!("</{name}>"));
@@ -170,7 +173,8 @@ fn headers(version: &str, action: &str) -> Result<HeaderMap, Fault> {
     Ok(headers)
 }
 
-/// Iterates over the placeholder names in braces, skipping JSON objects.
+/// Iterates over the placeholder names in a parameter value, such as `page` for `{page}`. Braces that are empty or contain
+/// quotes are JSON objects, and are skipped.
 fn placeholders(value: &str) -> impl Iterator<Item = &str> {
     let between = value.split('{').skip(1).filter_map(|rest| rest.split_once('}').map(|(name, _)| name));
     between.filter(|name| !name.is_empty() && !name.contains(['"', '\'']))

@@ -37,11 +37,11 @@ enum RowLocation {
 }
 
 impl ResponseParser {
-    /// Creates the parser for an operation.
+    /// Creates the response parser for a SOAP operation from its options.
     ///
-    /// `payload` is a path of local names below the body, by default `<operation>Response/return`. `rows` is the path from
-    /// the root of the document embedded there. With an empty `payload`, `rows` starts below the body, and `code` and `total`
-    /// help to recognize an empty page.
+    /// The option `payload` is the path of local names from the SOAP body to an XML document embedded as text, by default
+    /// `<operation>Response/return`. `rows` is the path to the rows in that document. With an empty `payload`, `rows` starts
+    /// below the body, and `code` and `total` help to recognize an empty page.
     ///
     /// # Errors
     /// A path is invalid, or `empty` is set without `code` or overlaps `busy`.
@@ -73,7 +73,8 @@ impl ResponseParser {
         Ok(Self { envelope, content, operation: operation.clone(), status: StatusCheck::default() })
     }
 
-    /// Parses one response.
+    /// Parses a SOAP response into its rows, a failure reported by the service, or `Blank` if it has no list of rows. Fails if
+    /// the response is malformed or in an unsupported charset.
     ///
     /// # Errors
     /// The response cannot be read at all.
@@ -172,11 +173,11 @@ impl ResponseParser {
             && ends.filter(|end| *end == name.as_str()).count() < 2
     }
 
-    /// Returns a failure if the document's return code is listed in the `busy` or `denied` option, whatever the response's
-    /// structure.
+    /// Returns a failure response if the document's return code is listed in the `busy` or `denied` option, and `None`
+    /// otherwise. It is for documents of any structure.
     ///
-    /// Other codes count only in a known structure. They may be a column of renamed rows, and a rejection may be mistaken for
-    /// the end of the pages.
+    /// Other codes are ignored here. In an unknown structure they may be a column of renamed rows, and a rejection may be
+    /// mistaken for the end of the pages.
     fn busy_or_denied(&self, document: &Document) -> Option<SoapResponse> {
         let (permanent, fault) = check_return_code(&self.operation, document)?;
         (!permanent || fault.code == DENIED).then_some(SoapResponse::Fault { permanent, fault })
@@ -217,8 +218,8 @@ fn blank(body: &Value, payload: &[String], fault: Fault) -> Result<SoapResponse,
     Ok(SoapResponse::Blank(fault))
 }
 
-/// Returns the value at a path below the body. Java omits nulls, so an empty element on the path stands for everything below
-/// it.
+/// Returns the value at `path` below the SOAP body, or `None` if there is none. If an element on the way is null or blank,
+/// returns that element instead, because Java services omit null children.
 fn value_at_path<'a>(body: &'a Value, path: &[String]) -> Option<&'a Value> {
     let is_empty = |value: &Value| value.is_null() || value.as_str().is_some_and(|text| text.trim().is_empty());
     let (first, rest) = path.split_first()?;
@@ -237,7 +238,9 @@ fn login_rejected_error() -> Fault {
     Fault::new(DENIED, "the service rejected the login").hint("check user and password, and that the account is not locked")
 }
 
-/// Classifies a SOAP fault by its code. The fault text may contain sensitive data and is never passed on.
+/// Converts a SOAP `Fault` element into a failure response. It is permanent if the code blames the request, such as `Client`,
+/// or if the fault matches the `denied` option. Otherwise it is retryable. The fault text may contain sensitive data and is
+/// never passed on.
 fn soap_fault(operation: &Operation, fault: &Value) -> SoapResponse {
     let code = fault.get("faultcode").or_else(|| fault.get("Code")?.get("Value")).map(text_of).and_then(Value::as_str);
     let code = code.unwrap_or_default().trim();

@@ -60,10 +60,11 @@ impl PageFetcher for SoapPages {
 /// A page, or the error for a blank response.
 type PageOrBlank = Result<Page, Fault>;
 
-/// Fetches page number `page`. If the response is blank, also fetches the next page to see whether the list has ended.
+/// Fetches page number `page`. If the response is blank (its list is null or missing), also fetches the next page to see
+/// whether the list has ended.
 ///
-/// Two blank pages in a row may be the end, which the paging loop decides from the earlier pages. A single blank page or a
-/// blank `first` page is an error, because rows may follow it.
+/// Two blank pages in a row give an empty page, and the paging loop decides from the earlier pages whether that is the end. A
+/// single blank page or a blank `first` page gives `Page::Unreadable`, because rows may follow it.
 async fn page_or_end<F: Future<Output = Result<PageOrBlank, Error>>>(
     page: u64,
     first: u64,

@@ -164,8 +164,8 @@ impl Connection {
     }
 }
 
-/// Builds the error for an unparsable URL without quoting the parser's message, which may contain the password. Only MySQL
-/// URLs have their mode validated before connecting.
+/// Builds the error for a database URL that cannot be parsed. The parser's message is not quoted, because it may contain the
+/// password. An invalid TLS mode gets its own explanation for MySQL, the only driver that validates it before connecting.
 fn invalid_url_error(url: &str) -> Fault {
     match url.parse::<MySqlConnectOptions>().err().and_then(|error| multi_host::explain_tls_error(&error.to_string())) {
         Some(reason) => options::invalid_option("url", reason).hint(multi_host::FIX_URL_HINT),

@@ -170,7 +170,8 @@ impl PollState {
         super::query::PageStart { cursor: &self.cursor, has_many_ties: self.has_many_ties() }
     }
 
-    /// Returns whether more rows share the cursor's watermark than the deduplication window can hold.
+    /// Returns whether more rows have the cursor's watermark (change time or counter value) than fit in the deduplication
+    /// window, the set of recently emitted rows.
     pub fn has_many_ties(&self) -> bool {
         self.ties > CAPACITY
     }
@@ -238,18 +239,18 @@ impl PollState {
         overwrite(last_mark, last_key, mark, key);
     }
 
-    /// Returns the highest watermark read, if any. A time is capped at now, because rows from a fast clock must not hide later
-    /// rows with correct timestamps.
+    /// Returns the highest watermark read so far, in Unix milliseconds or counter units, or `None` if there is none. A time is
+    /// capped at now, because rows from a fast clock must not hide later rows with correct timestamps.
     fn newest(&self, kind: WatermarkFormat) -> Option<i64> {
         let high = self.high?;
         Some(if kind.is_counter() { high } else { high.min(clock::now().unix_timestamp() * 1000) })
     }
 
-    /// Upgrades a polling state saved in format 1, whose deduplication window covered only the `configured` overlap, even in
-    /// the middle of a poll.
+    /// Upgrades a polling state saved in format 1, so that the next poll goes back no further than the old `configured`
+    /// overlap, although the new `overlap` is wider. Other states are unchanged.
     ///
-    /// It limits the new, wider `overlap` to that range. Earlier rows would be published and counted twice, which would show as
-    /// a gap in reconciliation.
+    /// Format 1 remembered emitted rows only for that range, even in the middle of a poll. Earlier rows would be published and
+    /// counted twice, which would show as a gap in reconciliation.
     pub fn migrate_overlap(&mut self, kind: WatermarkFormat, configured: i64, overlap: i64) {
         let (Some(reached), Some(newest)) = (self.reached(kind, configured), self.newest(kind)) else { return };
         let (covered_from, is_format_1) = (reached.min(newest.saturating_sub(configured)), !self.checked.contains('/'));
@@ -258,9 +259,10 @@ impl PollState {
         }
     }
 
-    /// Upgrades a polling state saved in format 1, which stored a fractional Unix time as the last whole value or as 0.
+    /// Repairs a polling state saved in format 1, which stored a fractional Unix time as the last whole value or as 0. Moves
+    /// the cursor to just after the last row read, so that rows are not read again.
     ///
-    /// Rows already read are not read again, unless the last row is in the future and would hide correctly timestamped rows.
+    /// Does nothing if that row's time is in the future, because it would hide correctly timestamped rows.
     pub fn migrate_fractional_times(&mut self, kind: WatermarkFormat) {
         let (WatermarkFormat::Unix | WatermarkFormat::UnixMillis, Some(stored_high), Some((mark, key))) =
             (kind, self.high, &self.last)
@@ -307,8 +309,9 @@ impl PollState {
         };
     }
 
-    /// Removes a watermark range that the overlap could not cover from the waiting ranges, once all its rows must be committed.
-    /// Returns its start for a reread with [`Self::since`], or `None` if no range is ready.
+    /// Takes the next watermark range that is due for a reread, and returns its start for [`Self::since`], or `None` if none is
+    /// due. A range is queued when the overlap could not cover it. It is due once enough time has passed for all its rows to be
+    /// committed.
     pub fn due_reread(&mut self, kind: WatermarkFormat, overlap: i64) -> Option<String> {
         let from = self.rescan.take_due(if kind.is_counter() { COMMIT_DELAY_MS } else { overlap }, clock::millis())?;
         format_since(kind, from)
@@ -324,8 +327,9 @@ impl PollState {
     }
 }
 
-/// Returns the next watermark after `units`. Whole seconds advance by a second, because such a column would round one more
-/// millisecond back and repeat its rows.
+/// Returns the watermark just after `units` (Unix milliseconds or a counter value), normally `units + 1`. A time on a whole
+/// second advances by a full second. A column that stores only seconds would round one extra millisecond away, and its rows
+/// would be read again.
 fn next_watermark(kind: WatermarkFormat, units: i64) -> i64 {
     units.saturating_add(if !kind.is_counter() && units % 1000 == 0 { 1000 } else { 1 })
 }

@@ -30,11 +30,11 @@ impl SqlSource {
         }
     }
 
-    /// Counts the rows without a usable watermark, which polling never reads, and reports their number as a rejected row in
-    /// `batch`.
+    /// Counts the rows whose watermark (change time or counter) is unusable, because polling never reads them. A new non-zero
+    /// count is reported as one bad row in `batch`.
     ///
-    /// It runs once a day. For text timestamps it also runs at the start of a poll (`begins`), as often as its cost allows. It
-    /// never fails a read: if the day's first count fails, that is reported and not retried.
+    /// The count runs once a day. For text timestamps it also runs at the start of a poll (`begins`), less often if it is slow.
+    /// It never fails a read: if the day's first count fails, that is reported and not retried.
     pub(super) async fn report_unreadable(&mut self, table: &Table, begins: bool, state: &mut PollState, batch: &mut Batch) {
         let (today, texts) = (clock::iso_date(clock::today()), self.has_text_times(table));
         let is_due = !state.checked.ends_with(UNKNOWN) && self.check_at.is_none_or(|at| at <= Instant::now());

@@ -15,8 +15,8 @@ use errors::Fault;
 use model::clock;
 
 impl SqlSource {
-    /// Reads one page of a table's full listing into `batch`, and returns whether more pages follow. Every row is visited, so
-    /// there is no overlap and no polling for changed child rows.
+    /// Reads one page of a full table scan, used to detect deleted rows, into `batch`. Returns whether more pages follow. Every
+    /// row is visited, so the `overlap` option does not apply and changed child rows are not polled.
     pub(super) async fn list_page(
         &mut self,
         table: &Table,
@@ -46,8 +46,8 @@ impl SqlSource {
         Ok(false)
     }
 
-    /// Fetches up to `max` more keys of rows that no page of the full listing returned, and reports them in `batch` as still
-    /// present. Returns whether more follow.
+    /// Ends a full table scan by listing the keys of the rows that it did not read, such as those without a usable watermark.
+    /// Adds up to `max` of them to `batch` as still present, and returns whether more follow.
     ///
     /// Rows that were read are not reported as present, because records that they no longer produce must be deleted.
     async fn list_remaining_keys(

@@ -219,8 +219,9 @@ fn check_key(key: &[String]) -> Option<Fault> {
     key.is_empty().then(|| options::invalid_option("key", message))
 }
 
-/// Returns an error for `upper = "settled"` unless the database reports uncommitted changes and the watermark is a counter.
-/// Read as a time, the bound would lie in 1970 and no row would be read.
+/// Checks that the option `upper = "settled"`, which reads only up to the last committed counter value, can be used. Returns an
+/// error if the database cannot report that value, or if the watermark is a time. Read as a time, the value would lie in 1970
+/// and no row would be read.
 fn check_settled(connection: &Connection, kind: WatermarkFormat) -> Option<Fault> {
     if !connection.detects_dialect && connection.dialect.committed_counter_sql().is_none() {
         return Some(settled_unsupported_error());

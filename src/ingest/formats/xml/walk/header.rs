@@ -81,14 +81,14 @@ impl Header {
         }
     }
 
-    /// Notes that the open branch (an element beside the row path) has rows of its own, like `all/removed/item` beside
-    /// `all/added/item`, so that its values are not applied to later rows.
+    /// Notes that the open XML element outside the path to the rows contains rows of its own, like `all/removed/item` when the
+    /// rows are `all/added/item`. Its values then do not become header values of later rows.
     pub fn record_rows_in_branch(&mut self) {
         self.branch_has_rows = true;
     }
 
-    /// Ends a branch (an element beside the row path). Its values become header values of the following rows, unless the branch
-    /// had rows of its own.
+    /// Handles the end of an XML element that is not on the path to the rows. Its values become header values, which mapping
+    /// scripts see with each following row. They are discarded instead if the element contained rows of its own.
     pub fn leave_branch(&mut self) {
         let values = mem::take(&mut self.branch);
         if !mem::take(&mut self.branch_has_rows) {
@@ -97,7 +97,8 @@ impl Header {
         }
     }
 
-    /// Returns the metadata for the next row: the values outside the rows that currently apply, under `header`.
+    /// Returns the metadata for the next XML row, as `{"header": {…}}`. The header holds the values found outside the row
+    /// elements that apply to this row. The metadata is an empty object if there are none.
     pub fn metadata(&mut self) -> RowMetadata {
         let current = &self.current;
         let build = || if current.is_empty() { empty_metadata() } else { json!({ "header": current }).into() };
@@ -105,8 +106,10 @@ impl Header {
     }
 }
 
-/// Stores a value within the limits. A value that is too long is usually a signature or an attachment that no mapping reads, so it
-/// must not fail the document. It is not stored as null, which a mapping would take for an empty string.
+/// Stores a header value (one found outside the rows) under `name`. A new name is ignored once there are `NAMES` of them.
+///
+/// A value that is too long is stored as `{"too_long": true}`. It is usually a signature or an attachment that no mapping
+/// reads, so it must not fail the document. A mapping would take null for an empty string.
 fn insert(values: &mut Values, name: String, value: Value) {
     if values.len() >= NAMES && !values.contains_key(&name) {
         return;

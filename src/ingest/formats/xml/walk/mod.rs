@@ -122,8 +122,8 @@ impl Walker {
         self
     }
 
-    /// Configures the walker for an HTTP body: the caller handles rows embedded in a string and bodies without rows, and all
-    /// values outside the rows are collected.
+    /// Configures the XML walker for an HTTP body, so that it collects all values outside the rows. It leaves two cases to the
+    /// caller: a body without rows, and rows embedded in a string.
     #[must_use]
     pub fn for_http_body(mut self) -> Self {
         self.is_body = true;

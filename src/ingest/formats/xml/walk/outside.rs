@@ -30,7 +30,8 @@ const FAILURES: [&str; 5] = ["error", "exception", "fault", "错误", "异常"];
 const NO_FAILURE: [&str; 12] = ["", "0", "false", "no", "none", "null", "ok", "success", "无", "否", "成功", "无数据"];
 
 impl Walker {
-    /// Reads and processes one event outside the rows.
+    /// Reads and processes the next XML event while no row element is open, and returns the walker's next step. Fails, with the
+    /// line number, if the document cannot be parsed.
     pub(super) fn next_outside_event<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Step, Fault> {
         let mut buffer = std::mem::take(&mut self.buffer);
         let event = events.next(&mut buffer, false);
@@ -138,14 +139,14 @@ impl Walker {
         self.enter(start, name).map(|()| Step::More)
     }
 
-    /// Returns how long the innermost open element's text and attributes apply as header values: `Path` on the row path or in a
-    /// sibling list, and `Branch` elsewhere.
+    /// Returns the scope of the header values (text and attributes) of the innermost open XML element. It is `Path` if the
+    /// element is an ancestor of the rows or is in another source object's list, and `Branch` otherwise.
     pub(super) fn scope(&self) -> Scope {
         if self.matched == self.depth || self.in_sibling_list { Scope::Path } else { Scope::Branch }
     }
 
-    /// Checks off the key fields that this element provides, if it is where a row would be or inside such an element. An
-    /// unknown element with all key fields suggests that the sender renamed the rows.
+    /// Watches for a row element that the sender has renamed. Tracks which key fields appear in an unknown element found where
+    /// a row would be, including its children. Sets `keyed` once one such element has all of them.
     fn track_key_fields(&mut self, start: &BytesStart<'_>, name: &str) {
         let level = self.depth - self.matched;
         if level == 0 {

@@ -29,10 +29,10 @@ impl Walker {
         Ok(self.finish(builder).map_err(|fault| BadRow::new(self.number, vec![fault], events.tape())))
     }
 
-    /// Reads an element that has the row name but the wrong depth or letter case, and returns it as a bad row. It is not
-    /// decoded, because for a changed row ADO writes the old state and only part of the new one.
+    /// Reads an XML element that has the rows' name but the wrong depth or letter case, and returns it as a bad row. It is not
+    /// accepted as data, because Microsoft ADO writes a changed row this way: the old state, and only part of the new one.
     ///
-    /// An element without fields, such as a return code, becomes a header value instead, and `None` is returned.
+    /// An element without fields, such as a return code, is stored as a header value instead, and `None` is returned.
     pub(super) fn read_misplaced_row<'a>(&mut self, events: &mut impl Events<'a>) -> Result<Option<BadRow>, Fault> {
         self.near_miss = true;
         let name: String = self.row_start.as_ref().map(|start| start.local_name().as_ref().to_owned()).unwrap_or_default();

@@ -48,8 +48,8 @@ struct Options {
 }
 
 impl ArchiveLimits {
-    /// Removes the `archive_*` ZIP limit options from a source object's options `table` and parses them. `wanted` is whether
-    /// the object has the `archive` option.
+    /// Removes the `archive_*` options from a source object's options `table`, and parses them into ZIP limits. Missing options
+    /// get their defaults. Fails if any is set although the object has no `archive` option (`wanted` is false).
     ///
     /// # Errors
     /// A limit is not a number, or is given without `archive`.
@@ -103,8 +103,9 @@ impl Archive {
     }
 }
 
-/// Returns, for each of `members`, the ZIP entry index of its sidecar file with the given extension (the first if there are
-/// several), or `None`. Both lists hold names with entry indexes, and `entries` must be sorted.
+/// Finds the sidecar file with the given extension for each file in `members`, and returns its ZIP entry index or `None`. If
+/// there are several, the first is used. `entries` lists the archive's files, sorted. Both arguments pair a name with its entry
+/// index.
 fn sidecar_indexes(entries: &[(String, usize)], members: &[(String, usize)], extension: &str) -> Vec<Option<usize>> {
     let names: Vec<String> = entries.iter().rev().map(|(name, _)| name.clone()).collect();
     let pairs = sidecar::SidecarIndex::with_extension(&names, extension);
@@ -221,7 +222,8 @@ struct Rows {
 }
 
 impl Rows {
-    /// Opens the next member. Returns its errors if it is rejected whole.
+    /// Decompresses and verifies the next file of the ZIP archive, and opens its rows for reading. Resource forks and Office
+    /// lock files are skipped. Returns the file's errors if it is rejected as a whole.
     fn open_next_member(&mut self) -> Result<(), Vec<Fault>> {
         self.at += 1;
         if is_junk_file(&self.archive.members[self.at - 1].0) {

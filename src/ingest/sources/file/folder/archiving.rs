@@ -48,8 +48,8 @@ impl DropFolder {
         Self::new(self.path.join(name), self.globs.clone(), Duration::ZERO).with_sidecar(self.sidecar_extension)
     }
 
-    /// Returns the sidecar and the file in the order of moving, with size and mtime. Returns `None` if either has changed
-    /// since it was read.
+    /// Returns the name, size and mtime of the file's sidecar, if any, and then of the file itself. They must be moved in that
+    /// order. Returns `None` if either has changed since it was read.
     fn pair_if_unchanged(&self, file: &FinishedFile) -> io::Result<Option<Vec<(String, SizeAndMtime)>>> {
         let mut pair = Vec::new();
         if let Some(name) = self.sidecar_name(&file.name)? {

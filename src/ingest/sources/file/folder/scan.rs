@@ -70,11 +70,11 @@ impl DropFolder {
         Ok(scan)
     }
 
-    /// Fails the scan if a file's metadata could not be read for the first time. Files that also failed in the previous scan
-    /// are skipped.
+    /// Handles the files whose metadata a scan could not read. Fails if any of them did not fail in the previous scan too.
+    /// Otherwise returns an empty list, so that they are skipped.
     ///
-    /// If every file failed (`are_all`), returns their names to be treated as ready. Reading them then reports the cause
-    /// without blocking the source objects that wait for this folder.
+    /// If `are_all` says that every file failed, returns their names to be treated as ready. Reading them then reports the
+    /// cause without blocking the source objects that wait for this folder.
     fn handle_stat_failures(&self, failed: Vec<(String, io::Error)>, are_all: bool) -> io::Result<Vec<String>> {
         let names: Vec<String> = failed.iter().map(|(name, _)| name.clone()).collect();
         let failing = names.iter().cloned().collect();

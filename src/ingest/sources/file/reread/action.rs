@@ -27,9 +27,11 @@ enum FileAction {
 }
 
 impl FileRereader {
-    /// Opens an archived file for the reread, skips it, or moves it back to the drop folder. A skipped or moved file gives
-    /// `NextFile::Nothing`. Returns `None` if it must be moved back but its name is taken there. If `opens` is false, a file
-    /// that stays is not opened.
+    /// Starts rereading one archived file: opens it, skips it, or moves it back to the drop folder for the regular poll. If
+    /// `opens` is false, it is never opened.
+    ///
+    /// Returns `NextFile::Nothing` unless the file was opened or rejected. Returns `None` if the file is missing from the
+    /// history but cannot be moved back, because its name is taken.
     pub(super) async fn start_file(&mut self, entry: &ArchivedFile, opens: bool) -> Result<Option<NextFile>, Error> {
         let (folder, name) = (self.switch_folder(entry), entry.name.clone());
         let file = folder.file_identity(&name);

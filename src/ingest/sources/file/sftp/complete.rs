@@ -21,9 +21,9 @@ impl SftpFetcher {
         self.may_be_cut.iter().any(|glob| matches(glob, name))
     }
 
-    /// Returns whether fetching the file `name` during its upload would lose data. That is so if fetched files are removed from
-    /// the server, or if it is a full file whose truncation cannot be detected, because a full load deletes the records that it
-    /// lacks.
+    /// Returns whether the upload of the file `name` must finish before it is fetched, because a partial copy would lose data.
+    /// That is so if fetched files are removed from the server. It is also so for a full export whose format does not reveal
+    /// truncation, because the missing records would be deleted.
     pub(super) fn must_be_complete(&self, name: &str) -> bool {
         let is_full = self.loads.iter().any(|(globs, loads)| globs.iter().any(|glob| matches(glob, name)) && loads.is_full(name));
         self.target.remove || (is_full && self.may_be_cut(name))

@@ -181,9 +181,11 @@ impl SftpFetcher {
     }
 }
 
-/// Adds a hint to an `SFTP_UNREACHABLE` transfer error that one locked or damaged file may be the cause, since SFTP has one
-/// status code for all such failures. Later files wait for that file, because a delta read after a later one of the same day
-/// would overwrite it.
+/// Adds a hint to an `SFTP_UNREACHABLE` transfer error: one locked or damaged file may be the cause, and later files wait for
+/// it. Other errors are unchanged.
+///
+/// SFTP has one status code for all such failures. The file cannot be skipped, because reading it after a later delta of the
+/// same day would overwrite newer data.
 fn with_blocked_file_hint(error: Error) -> Error {
     let hint =
         "later files wait for this one. If the network is fine, ask the server's owner whether a file is locked or damaged";

@@ -138,8 +138,11 @@ impl SftpFetcher {
         Ok(found)
     }
 
-    /// Downloads the files in `settled`, the first listing of the SFTP folder, whose size and mtime have not changed since.
-    /// Returns how many were fetched. Unfetchable files give an error only if a regular poll fetched nothing.
+    /// Lists the SFTP folder again, and downloads the files whose size and mtime still match the earlier listing `settled`.
+    /// Returns how many it fetched, counting a file with its sidecar as one.
+    ///
+    /// Oversized, badly named and forbidden files are skipped. They give an error only if nothing was fetched and this is not a
+    /// reread.
     async fn fetch_settled(
         &self,
         connection: &SftpConnection,

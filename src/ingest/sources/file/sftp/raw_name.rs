@@ -3,8 +3,8 @@
 /// The escape character that precedes the two hex digits of a byte.
 const MARK: char = char::REPLACEMENT_CHARACTER;
 
-/// Converts a raw name into a string. Valid UTF-8 without the escape character is unchanged. Otherwise all non-ASCII bytes
-/// are escaped.
+/// Converts the raw bytes of an SFTP file name into a string, reversibly. Valid UTF-8 that does not contain `MARK` is
+/// unchanged. Otherwise each non-ASCII byte becomes `MARK` followed by two hex digits.
 pub fn escape_name(name: &[u8]) -> String {
     let escape = |byte: &u8| if byte.is_ascii() { char::from(*byte).to_string() } else { format!("{MARK}{byte:02x}") };
     match std::str::from_utf8(name) {

@@ -50,10 +50,10 @@ impl SftpConnection {
         Ok(Self { handle: Opaque::new(handle), sftp: Opaque::new(sftp) })
     }
 
-    /// Lists the regular files directly in a folder, escaping names that are not UTF-8 reversibly.
+    /// Lists the regular files directly in a folder on the SFTP server. Names that are not UTF-8 are escaped reversibly.
     ///
-    /// If the server omits the attributes of an entry for which `is_wanted` is true, returns an error along with the files, or
-    /// fails if no regular file was found.
+    /// The server may omit the attributes of an entry for which `is_wanted` is true. The listing then carries an error beside
+    /// the other files, or the call fails if there are no other files.
     pub async fn list(&self, path: &str, is_wanted: impl Fn(&str) -> bool + Send) -> Result<Listing, Error> {
         let entries = with_step_timeout(self.sftp.read_dir(path)).await?.map_err(|error| classify(&error))?;
         files(entries.map(|entry| (raw_name::escape_name(&entry.file_name()), entry.metadata())), is_wanted)

@@ -45,7 +45,8 @@ pub fn decode_matching_name(globs: &[String], listed: &str) -> Option<String> {
     readings.into_iter().flatten().find(|name| globs.iter().any(|glob| glob::matches(glob, name)))
 }
 
-/// Returns whether a name that is undecodable or garbled by the server might have matched a glob as its sender wrote it.
+/// Returns whether `listed`, a name from an SFTP listing, is garbled and may originally have matched one of `globs`. Garbled
+/// means undecodable or containing U+FFFD. For this test, `?` and non-ASCII characters in a glob match any text.
 pub fn garbled_name_may_match(globs: &[String], listed: &str) -> bool {
     let fits = |glob: &String| glob::matches(&glob.replace(|c: char| c == '?' || !c.is_ascii(), "*"), listed);
     decode_file_name(&raw_name::unescape_name(listed)).is_none_or(|name| name.contains(char::REPLACEMENT_CHARACTER))

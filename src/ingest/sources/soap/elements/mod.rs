@@ -32,7 +32,9 @@ pub struct ElementRowParser {
 }
 
 impl ElementRowParser {
-    /// Creates the parser. `rules` locate the rows from the envelope's root, and `rows` is their path below its body.
+    /// Creates a parser for SOAP responses whose rows are XML elements of the envelope. `rules` locate the rows from the
+    /// envelope's root, and `rows` is their path below its body. `code` and `total` name the fields with the return code and
+    /// the total row count.
     pub fn new(rules: XmlRules, rows: &str, code: Option<&str>, total: Option<&str>) -> Self {
         let mut list: Vec<String> = rows.split('/').map(str::to_owned).collect();
         let row = list.pop().unwrap_or_default();
@@ -51,8 +53,9 @@ impl ElementRowParser {
         Ok(document)
     }
 
-    /// Classifies a SOAP response without rows by its `body`: as an empty page, or as blank if the list is null, which may also
-    /// be a failure.
+    /// Decides what a SOAP response without rows means. Returns an empty page if `body` has an empty list or a return code.
+    /// Returns `Blank` if the list is null or missing, which may be the end of the data or a failure. Fails if the body has
+    /// unexpected content.
     ///
     /// # Errors
     /// Something else is found in place of the rows.
@@ -90,8 +93,9 @@ impl ElementRowParser {
         })
     }
 
-    /// Follows the path to the rows' parent element down from the SOAP `body`, as far as it exists. Returns the depth reached,
-    /// the last element found, and `false` if an inline .NET schema does not declare the rows' table.
+    /// Walks from the SOAP `body` towards the rows' parent element, as far as that path exists. Returns the number of levels
+    /// descended, the last element found, and a flag. The flag is `false` only if an inline .NET schema does not declare the
+    /// rows' table.
     fn descend<'a>(&self, body: &'a Value) -> (usize, &'a Value, bool) {
         let (mut depth, mut element, mut is_declared) = (0, body, true);
         for name in &self.list {
@@ -105,8 +109,8 @@ impl ElementRowParser {
         (depth, element, is_declared)
     }
 
-    /// Returns whether an element is a group of scalars that contains the return code or the total. A name that occurs twice
-    /// in the body may be a column of a row, and does not count.
+    /// Returns whether the element `value` only reports status: all its children are scalars, and one is the return code or the
+    /// total. That field's name must occur only once in `body`, because otherwise it may be a column of a row.
     fn is_status_group(&self, value: &Value, body: &Value) -> bool {
         let contains = |name: &String| count_named(value, name) == 1 && count_named(body, name) == 1;
         value.as_object().is_some_and(|members| members.values().all(is_plain))

@@ -30,7 +30,9 @@ const MAX_DEPTH: usize = 128;
 /// Maximum bytes read while expanding one response. A few nested references can expand to gigabytes.
 const MAX_EXPANDED_BYTES: usize = 4 * BODY_LIMIT;
 
-/// Returns the envelope with its references inlined, or `None` if it is not encoded or not well-formed.
+/// Rewrites a SOAP-encoded or WCF envelope as plain XML, replacing each reference such as `href="#id1"` with its target's
+/// content. Returns `None` if the envelope uses neither encoding or is not well-formed. Fails if a reference has no target or
+/// is nested too deeply.
 ///
 /// # Errors
 /// A reference has no unique target, or the envelope becomes too large or too deep.

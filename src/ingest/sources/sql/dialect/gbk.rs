@@ -34,7 +34,8 @@ pub fn argument(text: &str) -> String {
     if fits { hex::encode(bytes) } else { "not GBK".to_owned() }
 }
 
-/// Returns the byte for a character of ISO 8859-1 or Windows code page 1252. Databases call both `latin1`.
+/// Returns the byte that encodes `c` in ISO 8859-1 or Windows code page 1252, or `None` if neither has that character.
+/// Databases call both `latin1`.
 fn byte(c: char) -> Option<u8> {
     if let Ok(byte) = u8::try_from(u32::from(c)) {
         return Some(byte);

@@ -88,8 +88,9 @@ impl Dialect {
     }
 }
 
-/// Returns the shortest form of a float, keeping the notation that PostgreSQL chose: `1e+20` or a plain number. `shortest`
-/// parses the text and returns its plain and scientific forms.
+/// Shortens `text`, a float as printed by PostgreSQL, to the fewest digits that give the same number. Keeps its notation:
+/// `1e+20` or a plain number. `shortest` parses the text and returns its shortest plain and scientific forms. If it returns
+/// `None`, the text is unchanged.
 fn shortest_float(text: String, shortest: impl Fn(&str) -> Option<(String, String)>) -> String {
     let Some((plain, scientific)) = shortest(&text).filter(|(plain, _)| plain.contains(|c: char| c.is_ascii_digit())) else {
         return text;
