@@ -23,8 +23,9 @@ impl Engine {
         self.people.replace(index, person);
     }
 
-    /// Counts `record` as one more claim by `person` to its ID number, which someone with another name holds. The count helps
-    /// to decide whether the two are the same person.
+    /// Increments the count of records in which `person` gives the ID number in `record`, a number that someone with another
+    /// name holds. The count helps to decide whether the two are the same person. Does nothing unless the number is strong
+    /// (fully valid).
     pub fn claim(&mut self, record: &Record, person: PersonNo) {
         if let Some(number) = record.strong(self.scorer.number) {
             *self.claims.entry((number, person)).or_default() += 1;
@@ -44,8 +45,8 @@ impl Engine {
         }
     }
 
-    /// Returns how far a shared ID number would prove that `record` is about `person`, judging by the name and the other
-    /// fields.
+    /// Rates a shared ID number as proof that `record` is about `person`, by comparing their names and other fields. The result
+    /// ranges from `Sure` (nothing contradicts the number) to `Clash` (it belongs to someone else).
     pub fn number_trust(&self, record: &Record, person: PersonNo) -> NumberTrust {
         self.scorer.number_trust(record, self.people.profile(person))
     }
@@ -67,17 +68,20 @@ impl Engine {
         trust != NumberTrust::Clash && !self.people.have_two_numbers(one, other) && !self.are_marked_different(one, other)
     }
 
-    /// Returns whether two persons would still need a review, given all that is now known of them.
+    /// Rescores two persons with their current data, and returns whether a reviewer should still compare them. That is so
+    /// unless the score says that they are different. If they have two different valid ID numbers, all other evidence must
+    /// point to one person.
     pub fn need_review(&self, one: PersonNo, other: PersonNo) -> bool {
         let score = self.scorer.score(self.people.profile(one), self.people.profile(other), true);
         if score.two_numbers { self.is_doubtful(&score) } else { self.verdict(&score) != Verdict::Apart }
     }
 
-    /// Returns whether a record without an ID number should move along with a record whose number is corrected. `versions` is
-    /// that record before and after the correction.
+    /// Returns whether `record`, which has no ID number, should follow another record whose ID number is corrected to that
+    /// record's new person. `versions` is the corrected record before and after. `staying` are the records that remain behind.
     ///
-    /// It moves if it fits the corrected record better than any in `staying`, and did not fit only through the birth date of the
-    /// wrong number.
+    /// `record` must be a possible match for the corrected version, and score higher with it than with any in `staying`. A
+    /// match only through the wrong number's birth date is not enough. If nothing stays, it also follows when it matches
+    /// neither version.
     pub fn moves_with_correction(&self, record: &Record, versions: [&Record; 2], staying: &[&Record]) -> bool {
         let score = |other: &Record| self.scorer.score(record, other, true);
         let [before, now] = versions.map(score);

@@ -95,7 +95,8 @@ impl Profile {
         }
     }
 
-    /// Returns the first value of the first non-empty field, which is the name if there is one.
+    /// Returns the first value stored in the person's profile, in field order. That is the name if the person has one. Returns
+    /// `None` for an empty profile.
     pub fn first(&self) -> Option<&Value> {
         self.values.first().map(|counted| &counted.value)
     }
@@ -141,7 +142,8 @@ pub trait HasFields {
     /// Returns the number of records that have a value in the field.
     fn times(&self, field: usize) -> u32;
 
-    /// Returns how many records have `value` in this field. It must be one of the field's values.
+    /// Returns how many records of this person have `value` in `field`. The caller must pass a value that the field contains.
+    /// The default returns 1, as for a single record.
     fn givers(&self, _field: usize, _value: &Value) -> u32 {
         1
     }

@@ -60,9 +60,11 @@ impl Record {
         self
     }
 
-    /// Adjusts the record's name and ID number if the number is not the named person's own, and drops a placeholder number. The
-    /// name may describe a relative of the holder or someone who cannot have a number, and the number may have a label that
-    /// says whose it is.
+    /// Keeps the record from being linked by an ID number that is not its subject's own. The number is marked as borrowed or
+    /// dropped if the name describes the holder's relative (王丽之子) or someone who cannot have a number, or if a label says that
+    /// it is someone else's.
+    ///
+    /// Also drops a placeholder number, and fills a missing sex from the name. `texts` are the record's raw field strings.
     fn resolve_number_owner(&mut self, rules: &Rules, texts: &[Option<String>]) {
         let (Some(name), Some(number)) = (rules.of_kind(Kind::Name), rules.of_kind(Kind::Number)) else { return };
         if matches!(&self.values[number], Some(Value::Number(given)) if given.is_dummy()) {
@@ -131,7 +133,8 @@ impl Record {
         }
     }
 
-    /// Reconstructs the record of a person who has only one. Values that agree with the ID number count as derived from it.
+    /// Rebuilds a record from the profile of a person who has exactly one record. A birth date or sex that agrees with the ID
+    /// number is marked as derived from that number.
     pub fn from_single_profile(rules: &Rules, profile: &Profile) -> Self {
         let values = (0..rules.fields.len()).map(|field| profile.of(field).next().cloned()).collect();
         let mut record = Self { id: 0, derived: 0, values };

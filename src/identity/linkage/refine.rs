@@ -131,7 +131,8 @@ impl Engine {
         })
     }
 
-    /// Returns whether `person` fits another candidate nearly as well as `chosen`, and that candidate cannot be the same as
+    /// Returns whether merging `person` with `chosen` would be ambiguous. That is so if another candidate in `neighbours`
+    /// matches `person` nearly as well, and cannot be the same person as `chosen`. `score` is the match score of `person` and
     /// `chosen`.
     fn has_ambiguous_rival(&self, person: PersonNo, chosen: PersonNo, score: &Score, neighbours: &Neighbours<'_>) -> bool {
         neighbours.get(&person).into_iter().flatten().any(|&(rival, other)| {

@@ -29,8 +29,8 @@ pub struct Moved {
 type LeavingRecords = (PersonNo, Vec<Arc<Record>>);
 
 impl Engine {
-    /// Remembers that a record may later be moved away from `person`, if no strong ID number ties it to them. Only a limited
-    /// number of such records is kept per person.
+    /// Adds `record` to the person's movable records, which are rescored later and may be relinked to someone else. Does
+    /// nothing if the record has a strong (fully valid) ID number, if its ID is 0, or if the person's list is full.
     pub(super) fn track_movable(&mut self, record: &Record, person: PersonNo) {
         let loose = &mut self.people.get_mut(person).movable;
         if record.id != 0 && loose.len() < MAX_MOVABLE && record.strong(self.scorer.number).is_none() {
@@ -38,14 +38,15 @@ impl Engine {
         }
     }
 
-    /// Returns whether the person already has an identical record among those that may still move to someone else. The two will
-    /// move together.
+    /// Returns whether a record with the same ID is already among the person's movable records (those that may still be
+    /// relinked to someone else). Such records are identical and move together. Always false for ID 0.
     pub(super) fn has_identical_record(&self, record: &Record, person: PersonNo) -> bool {
         record.id != 0 && self.person(person).movable.iter().any(|loose| loose.id == record.id)
     }
 
-    /// After `person` gains new data, relinks records that were linked without a strong ID number: those that no longer fit
-    /// their person, and those that fit better across `person` and a current candidate.
+    /// Rechecks earlier links after `person` gains new data. A record without a strong ID number is relinked if it no longer
+    /// matches its person. Records also move in either direction between `person` and the top candidates of the latest match,
+    /// if they fit better there.
     ///
     /// `except` is the ID of the record that was just linked. It moves only together with records that share its home or phone.
     pub(super) fn reconsider(&mut self, person: PersonNo, except: u64) {
@@ -69,7 +70,8 @@ impl Engine {
         }
     }
 
-    /// Adds to `leaving` the person's weakly linked records that would not be linked to them if they arrived now.
+    /// Adds to `leaving` the person's records that would no longer be linked to them if they arrived now. Only records that
+    /// were linked without a strong (fully valid) ID number are checked. A person's only record stays.
     fn collect_misfits(&self, person: PersonNo, leaving: &mut Vec<LeavingRecords>) {
         let state = self.person(person);
         let fits = |record: &Record| {
@@ -84,7 +86,8 @@ impl Engine {
         }
     }
 
-    /// Adds to `leaving` the weakly linked records of person `from` that fit person `to` about as well or better.
+    /// Adds to `leaving` the records of person `from` that match person `to` about as well or better. Only records that were
+    /// linked without a strong (fully valid) ID number are checked. Records of one household may be added as a group.
     fn collect_better_fits(&self, from: PersonNo, to: PersonNo, leaving: &mut Vec<LeavingRecords>) {
         let (from_person, to_person) = (self.person(from), self.person(to));
         if from_person.records < 2 {
@@ -133,8 +136,8 @@ impl Engine {
         self.questions[question_count..].iter_mut().for_each(|question| question.from_reconsideration = true);
     }
 
-    /// Detaches a record from person `from`, and returns whether it did. A record stays if it is pinned, tied to the person by
-    /// a strong ID number, or the person's last.
+    /// Removes a record from person `from` so that it can be matched again. Returns `false`, and changes nothing, if the record
+    /// is pinned (excluded from automatic moves), is tied to the person by a strong ID number, or is their only record.
     fn detach_if_movable(&mut self, from: PersonNo, record: &Record) -> bool {
         let person = self.people.get_mut(from);
         let index = person.movable.iter().position(|loose| loose.id == record.id).filter(|_| person.records > 1);
@@ -145,15 +148,16 @@ impl Engine {
         true
     }
 
-    /// Detaches the record `before` from its person if it is movable and its new version `now` would not be linked. Returns
-    /// whether it did.
+    /// Removes the old version `before` of an updated record from `person`, if the new version `now` does not match the
+    /// person's other records. Returns whether it did. A record that is pinned, has a strong ID number or is the person's only
+    /// one stays.
     pub fn detach_if_unmatched(&mut self, person: PersonNo, before: &Record, now: &Record) -> bool {
         let rest = ProfileWithout { profile: self.people.profile(person), without: before };
         self.verdict(&self.scorer.score(now, &rest, true)) != Verdict::Link && self.detach_if_movable(person, before)
     }
 
-    /// Returns the IDs of the person's weakly linked records that a shared home or phone ties to their other records. Excludes
-    /// records with a merely similar name, which may turn out to be a twin's.
+    /// Returns the IDs of the person's records that have no strong ID number, but match their other records and share a home or
+    /// phone with them. The name must be equal or sound the same, because a merely similar name may turn out to be a twin's.
     pub fn records_linked_by_home(&self, person: PersonNo) -> impl Iterator<Item = u64> {
         let state = self.person(person);
         let is_tied = |score: Score| {

@@ -10,8 +10,9 @@ use super::{
 };
 use crate::linkage::value::class::Class;
 
-/// Marks a valid ID number in `records` as damaged if it looks like the result of floating-point rounding: at least as many
-/// records with the same name have a number that rounds to it.
+/// Marks ID numbers in `records` as damaged if they pass validation but look like the result of floating-point rounding. A
+/// number is marked if, among records with the same name, at least as many have a number that rounds to it as have the number
+/// itself.
 pub(super) fn demote_rounded_numbers(rules: &Rules, records: &mut [Record]) {
     let (Some(name), Some(number)) = (rules.of_kind(Kind::Name), rules.of_kind(Kind::Number)) else { return };
     let bearers = || records.iter().filter_map(|record| name_and_number(record, name, number));

@@ -114,8 +114,8 @@ pub struct Field {
 }
 
 impl Field {
-    /// Parses a source string as a value of this field. `U` means unknown for a sex, but may be a real value of another
-    /// category.
+    /// Parses a source string as a value of this field. Returns `None` for an empty, placeholder or unparsable value. Codes for
+    /// "unknown", such as `U`, give `None` only in a sex field, because they may be real values in another category.
     pub fn read(&self, text: &str) -> Option<Value> {
         let is_sex_name = |name: &String| SEX.iter().any(|sex| name.eq_ignore_ascii_case(sex));
         let is_sex = || self.from_number.is_some() || is_sex_name(&self.name) || self.aliases.iter().any(is_sex_name);

@@ -42,7 +42,7 @@ impl Default for Table {
 }
 
 impl Table {
-    /// Returns the entry of a key, or [`EMPTY_ENTRY`] if the key is absent.
+    /// Returns the value stored under `key` in this hash table, or [`EMPTY_ENTRY`] if the key is absent.
     pub fn get(&self, key: u64) -> &u32 {
         let (shard, low) = split(key);
         let slot = &self.0[shard].slots[self.0[shard].slot_index(low)];
@@ -55,8 +55,8 @@ impl Table {
         std::hint::black_box(buckets.fold(0, |sum, slot| sum ^ slot.low));
     }
 
-    /// Returns the mutable entry of a key, inserting it if absent. The caller must replace a [`EMPTY_ENTRY`] entry with a real
-    /// value.
+    /// Returns a mutable reference to the value stored under `key` in this hash table. An absent key is inserted with the value
+    /// [`EMPTY_ENTRY`], which the caller must replace.
     pub fn entry(&mut self, key: u64) -> &mut u32 {
         let (shard, low) = split(key);
         let shard = &mut self.0[shard];
@@ -89,7 +89,8 @@ impl Shard {
         ((u64::from(low) * self.buckets as u64) >> 32) as usize
     }
 
-    /// Returns the slot index where a key is, or would be inserted.
+    /// Returns the index of the slot in this shard that holds a key, or where it would be inserted. `low` is the 32-bit part of
+    /// the key that the shard stores.
     fn slot_index(&self, low: u32) -> usize {
         let bucket = self.bucket(low);
         bucket + self.slots[bucket..].iter().take_while(|slot| slot.low < low).count()

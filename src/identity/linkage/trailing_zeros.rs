@@ -21,8 +21,9 @@ use super::{
 /// persons are not compared with each other.
 pub const PLACEHOLDER_PERSONS: usize = 64;
 
-/// Returns the [valid ID number ending in 000](Number::with_genuine_zeros) of a record or person. Returns `None` if there is
-/// none, or if the stated birth date shows that it is a relative's.
+/// Finds an ID number of a record or person that [ends in 000 and passes the checksum](Number::with_genuine_zeros), and returns
+/// it as a valid number. Returns `None` if there is none, or if every stated birth date is far from the encoded one, which
+/// suggests a relative's number.
 pub fn stated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     let number = one.each(rules.of_kind(Kind::Number)?).filter_map(of_resident).find_map(Number::with_genuine_zeros)?;
     let is_far = |value: &Value| matches!(value, Value::Date(day) if number.is_far_from(*day));
@@ -30,14 +31,15 @@ pub fn stated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     (!is_anothers).then_some(number)
 }
 
-/// Returns the valid ID number ending in 000 of a record or person, if it may be used to link records. A number ending in four
-/// zeros may not, because clerks write that for everyone with one county and birth date.
+/// Returns the ID number of a record or person if it ends in 000, passes the checksum and fits the stated birth date. Otherwise
+/// returns `None`. A number ending in 0000 also gives `None` and must not link records, because clerks write it for everyone
+/// with one county and birth date.
 pub fn linkable_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     stated_number(rules, one).filter(|number| !number.may_be_made_up())
 }
 
-/// Returns the valid ID number ending in 000 of a record or person, unless they also have another valid resident ID number or
-/// their birth date shows that it is a relative's.
+/// Returns the ID number of a record or person if it ends in 000, passes the checksum and is their only valid resident ID
+/// number. Returns `None` otherwise, or if their stated birth date shows that the number is a relative's.
 pub fn claimed(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     let number = stated_number(rules, one)?;
     let is_other = |other: &Number| other.with_genuine_zeros().map_or_else(|| other.class.is_evidence(), |other| other != number);
@@ -45,8 +47,9 @@ pub fn claimed(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     (!has_other).then_some(number)
 }
 
-/// Returns the valid ID number ending in 000 of a record or person if it looks genuine: it is their only one, it is not made
-/// up, and their sex does not show that a spreadsheet truncated it.
+/// Returns the ID number of a record or person if it ends in 000, passes the checksum and looks genuine. Otherwise returns
+/// `None`. It looks genuine if it is their only number, is not made up, and their sex does not show that a spreadsheet zeroed
+/// its last digits.
 fn untruncated_number(rules: &Rules, one: &impl HasFields) -> Option<Number> {
     let number = claimed(rules, one).filter(|number| !number.may_be_made_up())?;
     let is_truncated = rules.of_kind(Kind::Category).is_some_and(|sex| all(one.each(sex), |sex| proves_truncation(&number, sex)));
@@ -81,8 +84,9 @@ fn all<'v>(values: impl Iterator<Item = &'v Value>, predicate: impl Fn(&Value) -
 }
 
 impl Scorer {
-    /// Returns the hash of an ID number ending in 000 that both records or persons have and that may be genuine, otherwise
-    /// `None`. They must have the same name, or one must have no name and no conflicting home.
+    /// Returns the hash of an ID number that two records or persons share, if it ends in 000 and may be genuine. In addition,
+    /// their names must be equal, or one must have no name and no conflicting address. Returns `None` otherwise, or if `score`
+    /// has a veto.
     pub(super) fn shared_zero_number(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<u64> {
         let level = self.number.and_then(|index| score.levels[index]);
         if level != Some(TWO_EDITS) || score.vetoed || score.other_veto {
@@ -97,8 +101,9 @@ impl Scorer {
 }
 
 impl Engine {
-    /// Returns whether the pair behind `score` should be linked because they share an ID number ending in 000. If two named
-    /// persons have that number, a nameless record could belong to either and is not linked.
+    /// Returns whether the two records or persons compared in `score` should be linked by a shared ID number that ends in 000.
+    /// With equal names they are. A nameless record is not linked if several named persons have that number, because it could
+    /// belong to any of them.
     pub(super) fn links_by_zero_number(&self, score: &Score) -> bool {
         let is_shared = |number| self.crowded.contains(&number) || self.count_named_with_number(number) > 1;
         score.zero_number.is_some_and(|number| self.scorer.is_within(score, Kind::Name, 0) || !is_shared(number))

@@ -11,8 +11,9 @@ use super::{
 };
 
 impl Engine {
-    /// Returns whether a record that matches `chosen` could equally be the twin `rival`, however low the rival's score is.
-    /// The scores are in the same order as the persons.
+    /// Returns whether a record that matches person `chosen` could equally belong to their twin `rival`, because a masked
+    /// character in the name hides the difference. The rival's total score does not matter. `best` and `other` are the record's
+    /// scores against `chosen` and `rival`.
     pub(super) fn may_be_either_twin(&self, [best, other]: [&Score; 2], [chosen, rival]: [PersonNo; 2]) -> bool {
         let scorer = &self.scorer;
         let number_decides = scorer.number.is_some_and(|number| best.by_field[number] > other.by_field[number]);
@@ -29,8 +30,8 @@ impl Engine {
             && (both.same_home || (may_live_together && has_twins_number))
     }
 
-    /// Returns whether a record could be the compared person's, with a masked character in its name: the birth date is equal,
-    /// and the visible name, the sex and the address do not contradict a match.
+    /// Returns whether the record and the person compared in `score` could be the same if a name has a masked character. The
+    /// birth dates must be equal, and the visible part of the name, the sex and the address must not contradict a match.
     pub(super) fn may_be_masked_twin(&self, score: &Score) -> bool {
         let allows = |kind: Kind, worst| self.scorer.level(score, kind).is_none_or(|level| level <= worst);
         self.masked_level(score).is_some()
@@ -39,8 +40,11 @@ impl Engine {
             && allows(Kind::Address, SAME_STREET)
     }
 
-    /// Returns the names' similarity level in `score` if a masked character could explain it, otherwise `None`. A gap matches
-    /// any rare character as a homophone, so it distinguishes twins only if one of them has no rare character.
+    /// Returns the similarity level of the two names in `score` if a masked character could explain it (`WILD` or `HOMOPHONE`),
+    /// otherwise `None`. A missing name counts as `WILD`.
+    ///
+    /// A missing character matches any rare character as a homophone. So it tells twins apart only if one of their names has no
+    /// rare character.
     fn masked_level(&self, score: &Score) -> Option<Level> {
         let level = score.levels[self.scorer.rules.of_kind(Kind::Name)?].unwrap_or(WILD);
         matches!(level, HOMOPHONE | WILD).then_some(level)

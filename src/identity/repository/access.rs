@@ -71,8 +71,8 @@ pub(super) fn first<T: FromRow>(rows: Vec<Row>) -> Option<T> {
     rows.into_iter().next().map(|row| T::read(&row, &mut 0))
 }
 
-/// Executes one SQL statement with the already sorted `rows` as its `{rows}` table and `more` as parameters from `$2` on. Does
-/// nothing if there are no rows.
+/// Executes an SQL statement that reads the batch `rows` through the table placeholder `{rows}`. The caller must have sorted
+/// the rows. They are bound as `$1`, and `more` supplies `$2` onwards. Does nothing if there are no rows.
 pub(super) async fn execute_rows(tx: &mut Tx, statement: &str, rows: Rows, more: &[Arg]) -> Result<(), Error> {
     if rows.is_empty() {
         return Ok(());
@@ -81,8 +81,8 @@ pub(super) async fn execute_rows(tx: &mut Tx, statement: &str, rows: Rows, more:
     tx.execute(statement, &args).await.map(drop)
 }
 
-/// Executes one SQL statement with a few JSON objects, sorted by the field `by`, as its `{rows}` table and `more` as parameters
-/// from `$2` on. Does nothing if there are no rows.
+/// Sorts a few JSON objects by their string field `by`, and executes an SQL statement that reads them through the table
+/// placeholder `{rows}`. They are bound as `$1`, and `more` supplies `$2` onwards. Does nothing if there are no rows.
 pub(super) async fn execute_json_rows(
     tx: &mut Tx,
     statement: &str,

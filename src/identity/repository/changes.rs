@@ -376,8 +376,8 @@ pub(crate) async fn numbers_by_retired_key(tx: &mut Tx, holder: &PersonKey) -> R
     tx.read(sql, &[holder.as_str().into()]).await.map(all)
 }
 
-/// Returns the merges and splits that retired or split off one of these person keys, oldest first, each with the number of
-/// entries in its log of moved items.
+/// Returns the merges that retired one of these person keys and the splits that split one off, oldest first. Each comes with
+/// the number of items, such as source records and ID numbers, that it logged as moved.
 pub(crate) async fn logged_changes(tx: &mut Tx, keys: &[String]) -> Result<Vec<LoggedChange>, Error> {
     let sql = format!(
         "SELECT {COLUMNS}, e.turn, (SELECT COUNT(*) FROM identity_moved m WHERE m.change = e.id) FROM identity_event e \
@@ -457,9 +457,10 @@ pub(crate) async fn mark_events_published(tx: &mut Tx, ids: Rows) -> Result<u64,
     tx.execute(sql, &[ids.into()]).await
 }
 
-/// Queues a follow-up task in `identity_late` for each merge or split of `persons` after the index `revision`, so that it also
-/// reaches events stored concurrently. Each task is dated to the last such change of any person. `suffix` makes the task IDs
-/// unique.
+/// Queues a follow-up task in `identity_late` for each merge or split of `persons` that is newer than the person index
+/// `revision`. The task applies that change to events that were stored concurrently with it.
+///
+/// All tasks get the time of the latest merge or split of any person. `suffix` makes the task IDs unique.
 pub(crate) async fn note_changes(tx: &mut Tx, persons: Rows, revision: i64, suffix: &str) -> Result<(), Error> {
     let sql = "WITH since AS (SELECT id, at, kind, person_key, other_key FROM identity_event WHERE turn > $2), \
          changed AS (SELECT id, at, kind, CASE WHEN kind = 'person.split' THEN person_key ELSE other_key END AS k FROM since) \
@@ -470,11 +471,11 @@ pub(crate) async fn note_changes(tx: &mut Tx, persons: Rows, revision: i64, suff
     tx.put(sql, [persons.into(), revision.into(), suffix.into()]).await
 }
 
-/// Queues a split for republishing if it brought back one of the keys in `persons` after a merge newer than `published`, the
-/// last published revision. `suffix` makes the task IDs unique.
+/// Queues person splits to be published again if they restored one of the keys in `persons` after an unpublished merge had
+/// retired it. `published` is the last published revision of the person index. `suffix` makes the task IDs unique.
 ///
-/// If that merge is published after the records being stored, it moves them to the other person. The split lists them only if
-/// they were already committed.
+/// If that merge is published after the records now being stored, it moves them to the other person. The original split lists
+/// them only if they were already committed.
 pub(crate) async fn note_revivals(tx: &mut Tx, persons: Rows, published: i64, suffix: &str) -> Result<(), Error> {
     let sql = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) \
          SELECT s.id || ':back' || $3, s.id, (SELECT MAX(at) FROM identity_event WHERE turn > $2) + 1, s.other_key, s.person_key, 'tell' \
@@ -484,8 +485,9 @@ pub(crate) async fn note_revivals(tx: &mut Tx, persons: Rows, published: i64, su
     tx.put(sql, [persons.into(), published.into(), suffix.into()]).await
 }
 
-/// Queues a follow-up task to reassign the events of `person` once more after a split. A batch of records that commits
-/// concurrently and the split cannot see each other.
+/// Queues a follow-up task that reassigns the events of `person` once more after the split with ID `split`. This is needed
+/// because the split's transaction does not see records that another batch commits concurrently, nor does that batch see the
+/// split.
 pub(crate) async fn note_split(tx: &mut Tx, split: &str, at: i64, person: &str) -> Result<(), Error> {
     let sql = "INSERT INTO identity_late (id, change, at, person_key, led_to, step) VALUES ($1, $1, $2, $3, '', 'follow')";
     tx.execute(sql, &[split.into(), at.into(), person.into()]).await.map(drop)
@@ -525,15 +527,15 @@ pub(crate) async fn republications(store: &Store, limit: i64) -> Result<Vec<Repu
     store.read(sql, &[limit.into()]).await.map(all)
 }
 
-/// Marks queued republications of merges and splits as sent, and returns how many were still unsent. The affected persons'
-/// events are reassigned next.
+/// Marks the follow-up tasks `ids`, which republish a person merge or split, as sent. Returns how many were still unsent. The
+/// tasks stay queued for their next step, which reassigns the affected persons' events.
 pub(crate) async fn mark_notes_published(tx: &mut Tx, ids: Rows) -> Result<u64, Error> {
     let sql = "UPDATE identity_late SET step = 'follow' WHERE step = 'tell' AND id IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[ids.into()]).await
 }
 
-/// For each source record in a redelivered event, returns the merges since the record's `since` time that moved it to its
-/// current person.
+/// Returns the person merges that moved the source records of a redelivered event to their current person. Merges before each
+/// record's `since` time are ignored.
 pub(crate) async fn intervening_merges(tx: &mut Tx, records: &[RetriedRecord<'_>]) -> Result<Vec<InterveningMerge>, Error> {
     let sql = "SELECT r.old_key, value ->> 1, e.turn, e.event_id FROM {rows} CROSS JOIN person_redirect r CROSS JOIN identity_event e \
          WHERE r.new_key = value ->> 0 AND e.other_key = r.old_key \
@@ -542,8 +544,8 @@ pub(crate) async fn intervening_merges(tx: &mut Tx, records: &[RetriedRecord<'_>
     tx.read(sql, &[Arg::rows(records)]).await.map(all)
 }
 
-/// For each (person key, event ID), returns the ID prefixes of the source records through which the event refers to that
-/// person, under their current or retired keys.
+/// For each (person key, event ID), returns which source records link that event to that person, as prefixes of the record IDs.
+/// Also finds events stored under keys that were merged into the person.
 pub(crate) async fn filed_mentions(store: &Store, mentions: &[EventKey<'_>]) -> Result<Vec<FiledEvent>, Error> {
     let sql = "SELECT value ->> 0, e.event_id, e.records FROM {rows} CROSS JOIN person_event e \
          WHERE e.person_key = value ->> 0 AND e.event_id = value ->> 1 \
@@ -562,9 +564,10 @@ pub(crate) async fn key_statuses(store: &Store, mentions: &[EventKey<'_>]) -> Re
     store.read(sql, &[Arg::rows(mentions)]).await.map(all)
 }
 
-/// Returns the (person key, event ID) pairs whose key must not be replaced: the new key was once merged away and split off
-/// again without the event. A receiver that learns of that merge only now would move the event to a namesake, and no split
-/// would move it back.
+/// Returns the (person key, event ID) pairs in `replacements` whose key must not be replaced with the current one. A
+/// replacement is unsafe if the current key was once merged away, and no later split moved this event back to it.
+///
+/// A receiver that learns of that merge only now would move the event to a namesake, and no split would move it back.
 pub(crate) async fn unsafe_replacements(store: &Store, replacements: &[KeyReplacement<'_>]) -> Result<Vec<KeyInEvent>, Error> {
     let sql = "SELECT value ->> 0, value ->> 1 FROM {rows} CROSS JOIN identity_event m \
          WHERE m.other_key = value ->> 2 AND COALESCE(m.kind = 'person.merged', FALSE) AND NOT EXISTS ( \
@@ -582,8 +585,9 @@ pub(crate) async fn sent_events(store: &Store, keys: Rows) -> Result<Vec<SentEve
     store.read(sql, &[keys.into()]).await.map(all)
 }
 
-/// Returns the events that each person split moved. For a split from database format 1, returns the events that changed the
-/// moved source records. Returns nothing for a republished split, which has the ID of its follow-up task.
+/// Returns the events that each of `splits` moved to the separated person. Splits from database format 1 have no such log, so
+/// it returns the events that changed the moved source records instead. A republished split gives no rows, because it carries
+/// the ID of its follow-up task.
 pub(crate) async fn split_events(store: &Store, splits: &[&IdentityEvent]) -> Result<Vec<SplitEvent>, Error> {
     let sql = "SELECT m.change, m.id, value ->> 2 FROM {rows} CROSS JOIN identity_moved m WHERE m.change = value ->> 0 AND m.kind = 'event' \
          UNION SELECT value ->> 0, h.event_id, value ->> 2 FROM {rows} CROSS JOIN source_record s CROSS JOIN said h WHERE s.person_key = value ->> 1 \
@@ -592,8 +596,8 @@ pub(crate) async fn split_events(store: &Store, splits: &[&IdentityEvent]) -> Re
     store.read(sql, &[Arg::rows(splits.iter().map(|split| (&split.id, &split.other_key, &split.person_key)))]).await.map(all)
 }
 
-/// Returns, for each hash chain of the audit log, the last row whose deliveries carried the stored event ID. Deliveries after
-/// that row have IDs of their own.
+/// Returns the cutoff between two event ID schemes in each hash chain of the audit log, as a sequence number. Up to and
+/// including that row, receivers were sent the event ID that the hub stores. Later deliveries have event IDs of their own.
 pub(crate) async fn stored_ids_ends(store: &Store) -> Result<Vec<StoredIdsEnd>, Error> {
     let sql = "SELECT chain, seq FROM stored_ids_until";
     store.read(sql, &[]).await.map(all)

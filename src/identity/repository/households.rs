@@ -94,8 +94,10 @@ impl HouseholdCandidates {
     }
 }
 
-/// Returns the already stored source family records among `sources`, and all members of the households that contain one of
-/// `members`. `CROSS JOIN` keeps SQLite from starting with the members of all households.
+/// Loads the data needed to assign family records from source systems to households. Returns the stored family records whose
+/// IDs are in `sources`, and all members of every household that contains one of `members`.
+///
+/// `CROSS JOIN` keeps SQLite from starting with the members of all households.
 pub(crate) async fn household_candidates(
     tx: &mut Tx,
     sources: &[&str],
@@ -141,8 +143,9 @@ pub(crate) async fn listed_members(store: &Store, household: &str) -> Result<Vec
     store.read(sql, &[household.into()]).await.map(all)
 }
 
-/// Returns the administrative division of a source family record, which is stored only in the supervision data (`fact`) of its
-/// event. That row is found through the members' current or former person keys.
+/// Returns the administrative division code of the source family record `source_id`, or `None` if it is not found. The code is
+/// stored only in `fact`, the fraud detection data of the record's event. The query finds that row through the members' current
+/// or former person keys.
 pub(crate) async fn family_division(store: &Store, source_id: &str) -> Result<Option<String>, Error> {
     let sql = "SELECT f.division FROM (SELECT person_key AS k FROM household_member WHERE source_id = $1 \
             UNION SELECT r.new_key FROM household_member h JOIN person_redirect r ON r.old_key = h.person_key WHERE h.source_id = $1) g \

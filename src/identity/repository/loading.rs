@@ -96,8 +96,8 @@ pub(crate) enum FoundStatement<'a> {
 }
 
 impl FoundRecords {
-    /// Returns the person index's revision (its count of identity decisions) at the time of the read. Returns 0 if it is
-    /// missing, which no decision has, so the caller reads everything again.
+    /// Returns the person index's revision (its count of identity decisions) at the time of this lookup. Returns 0 if the
+    /// result has no revision. No decision has revision 0, so the caller then reads everything again.
     pub(crate) fn revision(&self) -> i64 {
         self.0.iter().find(|row| row.str(0).is_empty()).and_then(|row| row.str(1).parse().ok()).unwrap_or_default()
     }
@@ -243,10 +243,11 @@ pub(crate) async fn scan_statements(
     scan(store, sql, "", |rows| act(all(rows))).await
 }
 
-/// Passes to `act` every set of source record attributes that has moved to another person, with its previous person.
+/// Calls `act` for every set of source record attributes that has moved from one person to another, with the previous person.
+/// Reads page by page.
 ///
-/// The lower bound is on both tables. PostgreSQL may use a merge join, and would scan an unbounded table from its start for
-/// every page.
+/// The query puts the page's lower bound on both joined tables. Otherwise a PostgreSQL merge join would scan one table from its
+/// start for every page.
 pub(crate) async fn scan_moved_statements(
     store: &Store,
     mut act: impl FnMut(MovedStatement) -> Result<(), Error>,
@@ -270,8 +271,8 @@ pub(crate) async fn scan_numbers(store: &Store, act: impl FnMut(ClassifiedNumber
     scan_each(store, sql, act).await
 }
 
-/// Passes every merged person to `act`, with the person they were merged into. The lower bound is on both tables, so that a
-/// PostgreSQL merge join does not rescan one for every page.
+/// Calls `act` for every merged person, with the person they were merged into. Reads page by page. The query puts the page's
+/// lower bound on both joined tables, so that a PostgreSQL merge join does not rescan one for every page.
 pub(crate) async fn scan_redirects(store: &Store, act: impl FnMut(RedirectSeqs)) -> Result<(), Error> {
     let sql = "SELECT r.old_key, o.seq, n.seq FROM person_redirect r JOIN person o ON o.person_key = r.old_key \
          JOIN person n ON n.person_key = r.new_key WHERE r.old_key > $1 AND o.person_key > $1 ORDER BY r.old_key LIMIT $2";

@@ -469,8 +469,9 @@ pub async fn holders_with_profiles(store: &Store, hashes: &[&str]) -> Result<Vec
         .collect())
 }
 
-/// For the holders of these ID number hashes, returns their other ID numbers as (index in `hashes`, encrypted number). An empty
-/// string instead of a number flags the few holders whose records may have a number ending in 000.
+/// Finds the person who holds each ID number in `hashes`, and returns that person's other ID numbers as (index in `hashes`,
+/// encrypted number). A few holders get an extra entry with an empty string. It means that their records may also have a number
+/// ending in 000, which nobody holds exclusively.
 ///
 /// # Errors
 /// The database failed.
@@ -593,8 +594,8 @@ pub(crate) async fn upsert_zero_number_claims(tx: &mut Tx, claims: &[ZeroNumberC
     execute_rows(tx, sql, claims.iter().collect(), &[]).await
 }
 
-/// Returns the sequence numbers in `seqs` whose person has no stored lookup row (`person_uncut`) for an ID number ending
-/// in 000.
+/// Returns the persons in `seqs` (positions in the in-memory person index) who have no row in `person_uncut`. That table is
+/// used to look up persons by an ID number ending in 000.
 pub(crate) async fn persons_without_zero_number_claim(store: &Store, seqs: Rows) -> Result<Vec<i64>, Error> {
     let sql = "SELECT p.seq FROM {rows} JOIN person p ON p.seq = CAST(value ->> 0 AS BIGINT) \
          WHERE NOT EXISTS (SELECT 1 FROM person_uncut u WHERE u.person_key = p.person_key)";

@@ -205,8 +205,8 @@ pub(crate) struct RecordRemarks<'a> {
     pub remarks: String,
 }
 
-/// Returns the source record behind each mention of a person in an event, found by person key and record ID prefix. Follows
-/// merges, because the person may have been merged since the lookup.
+/// Returns the source record behind each mention of a person in an event. Each mention gives a person key and a prefix of the
+/// record's ID. If that person has since been merged, the surviving person's records are searched.
 pub(crate) async fn mentioned_records(tx: &mut Tx, mentions: &[MentionLookup<'_>]) -> Result<Vec<MentionedRecord>, Error> {
     let sql = "SELECT CAST(value ->> 2 AS BIGINT), s.reference_id, s.person_key, s.remarks, w.said_id, w.sealed \
          FROM {rows} CROSS JOIN source_record s CROSS JOIN statement w \
@@ -315,8 +315,8 @@ pub(crate) async fn sealed_statement(reader: Reader<'_>, id: &str) -> Result<Opt
     reader.read(sql, &[id.into()]).await.map(first)
 }
 
-/// Returns the encrypted attributes `statement_id`, which await review, together with the source record `record_id` that they
-/// would update. The result has at most one row.
+/// Loads a proposed update that awaits review: the encrypted person attributes with ID `statement_id`, and the details of the
+/// source record `record_id` that they would update. Returns one row, or none if either ID is unknown.
 pub(crate) async fn pending_statements(
     store: &Store,
     statement_id: &str,
@@ -402,8 +402,8 @@ pub(crate) async fn pin_records_of_pair(tx: &mut Tx, one: &PersonKey, other: &Pe
     tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map(drop)
 }
 
-/// On the source records that each of `remarks` selects, removes the identity warning `replaced` and adds the new warning, if
-/// any. Other warnings are kept.
+/// Replaces the identity warning `replaced` on source records, and keeps their other warnings. Each item of `remarks` selects
+/// records by person and attributes, and gives the new warning. An empty new warning only removes the old one.
 pub(crate) async fn set_number_remarks(tx: &mut Tx, remarks: &[NumberRemark<'_>], replaced: &str) -> Result<(), Error> {
     let sql = "UPDATE source_record SET remarks = TRIM(REPLACE(REPLACE(remarks, $2, '') || ' ' || (value ->> 2), '  ', ' ')) \
          FROM {rows} WHERE person_key = value ->> 0 AND said_id = value ->> 1";
@@ -445,8 +445,11 @@ pub(crate) async fn move_records(tx: &mut Tx, ids: &[&str], to: &PersonKey) -> R
     tx.execute(sql, &[Arg::from(&rows), to.as_str().into()]).await.map(drop)
 }
 
-/// Makes the attributes in `entry` a source record's current ones, clears its warnings and appends to its history. Does nothing
-/// if they already are current, or were in effect at or before `since` and the record has been updated from then on.
+/// Sets a source record's current attributes to those in `entry`, clears its warnings and appends to its history. Does nothing
+/// if they already are current.
+///
+/// It also does nothing if they are outdated: the record had them at or before the time `since`, and was updated at or after
+/// `since`.
 pub(crate) async fn adopt_statement(tx: &mut Tx, entry: &NewHistoryEntry<'_>, since: i64) -> Result<(), Error> {
     let args = |last: Arg| [entry.record_id.into(), entry.statement_id.into(), entry.at.into(), last];
     let sql = "UPDATE source_record SET said_id = $2, said_at = $3, remarks = '' WHERE reference_id = $1 AND said_id <> $2 \

@@ -180,8 +180,9 @@ pub(crate) struct ReviewFilter<'a> {
     pub limit: i64,
 }
 
-/// Takes the first `filter.candidates` matching identity review tasks in the filter's order, and returns up to `filter.limit`
-/// of them. Tasks that affect more benefits, payments and cases come first, and postponed tasks last.
+/// Returns up to `filter.limit` identity review tasks that match `filter`, ranked by impact. Tasks that affect more benefits,
+/// payments and cases come first, and postponed tasks last. Only the first `filter.candidates` tasks in `filter.order` are
+/// ranked.
 pub(crate) async fn ranked_reviews(store: &Store, filter: &ReviewFilter<'_>) -> Result<Vec<RankedReview>, Error> {
     let order = match filter.order {
         ReviewOrder::HighestScore => "postponed_at, tenths DESC, opened_at",
@@ -227,9 +228,11 @@ pub(crate) async fn open_task_ids(store: &Store, key: &PersonKey) -> Result<Vec<
     store.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
-/// Returns the open review tasks that an answer to task `id` may settle: itself, and its persons' tasks with this reason that
-/// have no match score. A task with a score compares two persons, so it is returned only while its source record is the first
-/// person's only one.
+/// Returns the open review tasks that an answer to task `id` may settle. These are the task itself, and its two persons' other
+/// tasks that have this `reason` and no match score.
+///
+/// If task `id` has a match score, it compares two persons. It is then included only while its source record is the first
+/// person's only record.
 pub(crate) async fn related_tasks(store: &Store, id: &str, reason: &str) -> Result<Vec<RelatedTask>, Error> {
     let sql = "SELECT r.id, r.event_id, f.sealed, w.sealed, r.reason, r.fields, r.reference_id, f.said_id \
          FROM review_item a CROSS JOIN review_item r CROSS JOIN statement w CROSS JOIN source_record s CROSS JOIN statement f \
@@ -249,8 +252,9 @@ pub(crate) async fn past_tasks(tx: &mut Tx, keys: &[String]) -> Result<Vec<PastT
     tx.read(sql, &[Arg::rows(keys)]).await.map(all)
 }
 
-/// Returns the source records of both persons of an open review task, to detect concurrent changes. Also returns the merges and
-/// splits between them, because an undo restores the same records. Empty if the task is closed.
+/// Returns the state behind an open review task, so that the caller can detect changes since a reviewer saw it: the source
+/// records of both persons, and the merges and splits between them. Those changes are included because an undo restores the
+/// same records. Empty if the task is closed.
 pub(crate) async fn shown_items(reader: Reader<'_>, task_id: &str) -> Result<Vec<ShownItem>, Error> {
     let sql = "SELECT r.said_id, s.person_key, s.reference_id FROM review_item r CROSS JOIN source_record s \
          WHERE r.id = $1 AND COALESCE(r.state = 'open', FALSE) AND s.person_key IN (r.person_key, r.other_key) \
@@ -260,8 +264,9 @@ pub(crate) async fn shown_items(reader: Reader<'_>, task_id: &str) -> Result<Vec
     reader.read(sql, &[task_id.into()]).await.map(all)
 }
 
-/// Returns the IDs in `task_ids` of the review tasks whose two persons a reviewer marked as different, under any of their keys.
-/// Only the ID number's owner is then in question. A task reopened by an undo counts as it did before the merge.
+/// Returns the review tasks in `task_ids` whose two persons a reviewer marked as different, under any of their keys. Such a
+/// task only asks which of them owns an ID number. A mark made by undoing a merge counts only for tasks opened since, so a
+/// reopened task counts as it did before the merge.
 ///
 /// Each pair of keys uses a counting subquery, because PostgreSQL turns `EXISTS` into a join of every decision with every task.
 /// The sides are `MATERIALIZED`, or SQLite rescans the input rows for each.
@@ -299,8 +304,8 @@ pub(crate) async fn reviewed_with(tx: &mut Tx, key: &PersonKey, reason: &str) ->
     tx.read(sql, &[key.as_str().into(), reason.into()]).await.map(all)
 }
 
-/// Returns `holder` and the persons who hold no ID number and have or had a review task against `holder` for `reason`, as
-/// positions in the in-memory person index.
+/// Returns `holder` and the persons who dispute an ID number with them, as positions in the in-memory person index. A disputant
+/// holds no ID number, and has an open or closed review task against `holder` for `reason`.
 pub(crate) async fn disputant_seqs(tx: &mut Tx, holder: &PersonKey, reason: &str) -> Result<Vec<i64>, Error> {
     let sql = "SELECT seq FROM person WHERE person_key IN (SELECT $1 UNION SELECT COALESCE(d.new_key, q.person_key) FROM review_item q \
          LEFT JOIN person_redirect d ON d.old_key = q.person_key \
@@ -340,8 +345,9 @@ pub(crate) async fn persons_rejected_during_merge(tx: &mut Tx, merge: &str) -> R
     tx.read(sql, &[merge.into()]).await.map(all)
 }
 
-/// Inserts review tasks idempotently. Two kinds of closed task are reopened: a corrected one, whose record has changed its
-/// number back, and an automatically closed claim to an ID number that is made again.
+/// Inserts identity review tasks, skipping IDs that already exist. A closed task is reopened instead in two cases. Either it
+/// was closed as `corrected` and the record has changed its ID number back, or it was closed automatically as `parted` and a
+/// record again gives an ID number that someone with another name holds.
 pub(crate) async fn insert_reviews(tx: &mut Tx, reviews: &[NewReview], now: i64) -> Result<(), Error> {
     let sql = "INSERT INTO review_item (id, reason, state, person_key, other_key, system, event_id, evidence, decision, \
          opened_at, closed_at, tenths, fields, model, reference_id, said_id) \
@@ -417,10 +423,11 @@ pub(crate) async fn close_pair_as_joined(
     tx.execute(sql, &[one.as_str().into(), other.as_str().into(), reason.into(), since.into(), now.into()]).await.map(drop)
 }
 
-/// When an ID number correction is undone, closes the review task that it had opened because someone with another name holds
-/// the new number. While that task is open, the death of one person counts for the other.
+/// Cleans up after an ID number correction is undone. If someone with another name held the new number, the correction opened a
+/// review task, which this function closes as `parted` (different persons). While that task is open, the death of one person
+/// counts for the other.
 ///
-/// Returns the key of the other person of each closed task.
+/// `task` identifies the corrected record. Returns the key of the other person of each closed task.
 pub(crate) async fn close_claim_review(
     tx: &mut Tx,
     person: &PersonKey,
@@ -438,8 +445,8 @@ pub(crate) async fn close_claim_review(
     .map(all)
 }
 
-/// Reopens the review task whose ID number correction caused `split` but no merge, provided its source record belongs to
-/// `person` and still has the reviewed attributes. Returns the reopened tasks.
+/// Reopens the review task whose answer corrected an ID number and caused `split`, without causing a merge. The task's source
+/// record must belong to `person` and still have the reviewed attributes. Returns the reopened tasks.
 pub(crate) async fn reopen_correction(tx: &mut Tx, split: &Change, person: &PersonKey) -> Result<Vec<ReopenedTask>, Error> {
     let sql = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0, person_key = $5, other_key = $5 \
          WHERE person_key IN ($1, $2) AND other_key = person_key AND decision = 'corrected' AND event_id = $3 AND closed_at >= $4 \
@@ -499,8 +506,8 @@ pub(crate) async fn undo_review_sides(tx: &mut Tx, merge: &str, revived: &Person
     tx.execute(resolve, &args[..1]).await.map(drop)
 }
 
-/// Reopens the review tasks whose answer caused the merge with this ID, and returns them. An answer that assigned an ID number
-/// to one of two persons merged nobody and stays.
+/// Reopens the review tasks whose answer caused the merge with this ID, and returns them. A task whose answer only assigned an
+/// ID number to one of two persons stays closed, because it merged nobody.
 pub(crate) async fn reopen_answered_tasks(tx: &mut Tx, merge: &str) -> Result<Vec<ReopenedTask>, Error> {
     let sql = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0 \
          WHERE (decision = 'accepted' OR decision = 'corrected' AND reason <> 'number-held-by-other-name') \
@@ -537,11 +544,12 @@ pub(crate) async fn move_tasks_with_records(tx: &mut Tx, kept: &str, new: &str) 
     tx.execute(sql, &[kept.into(), new.into()]).await.map(drop)
 }
 
-/// After a split brings back the person key `revived`, puts it back in place of `kept` in the open review tasks in which
-/// `merge` had replaced it.
+/// Reverts the effect of `merge` on open review tasks, after a split has restored the person key `revived`. Where the merge had
+/// replaced that key with `kept`, it is put back.
 ///
-/// Tasks about a single person are excluded, because they move with their source record. So are the sides of a third person who
-/// stays: a side that came with an earlier merge, or one without which the task's record would belong to neither person.
+/// Tasks about a single person are skipped, because they move with their source record. A task also keeps `kept` if it really
+/// refers to a third person who stays there: the key came with an earlier merge, or the task's record would otherwise belong to
+/// neither of its persons.
 pub(crate) async fn restore_review_sides(tx: &mut Tx, merge: &str, kept: &str, revived: &str) -> Result<(), Error> {
     for (side, opposite) in [("person", "other"), ("other", "person")] {
         let sql = format!(

@@ -156,8 +156,8 @@ impl StewardshipService {
     /// Returns the obsolete review tasks, by ID, among those that an answer to task `id` could settle. A task is obsolete if
     /// its source record has since been deleted or changed.
     ///
-    /// Only an answer about a changed ID number depends on the current records and settles other tasks. For other answers the
-    /// result is empty, which saves the archive read.
+    /// The result is empty unless task `id` is about a changed ID number. Only such an answer depends on the current records
+    /// and settles other tasks, so the archive is not read for the rest.
     async fn stale(&self, id: &str) -> Result<BTreeMap<String, ObsoleteReason>, db::Error> {
         let waiting = self.index.related_open_reviews(id).await?;
         let is_renumbering = waiting.iter().any(|one| one.id == id && one.is_renumbering);

@@ -21,8 +21,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct Backpressure(Arc<Mutex<()>>);
 
 impl Backpressure {
-    /// Delays a bulk load's next batch until the bus backlog is small enough. Returns anyway after `MAX_WAIT`, not counting the
-    /// wait behind other loads. `backlog` returns the number of records on the bus.
+    /// Applies backpressure to a bulk load: waits until `backlog`, the number of records on the bus, is at most `MAX_BACKLOG`.
+    /// Loads wait one at a time. Each gives up and proceeds after `MAX_WAIT`, counted from when it is first in line.
     pub(super) async fn wait_for_capacity<F: Future<Output = u64>>(&self, backlog: impl Fn() -> F) {
         let _guard = self.0.lock().await;
         let has_capacity = async {

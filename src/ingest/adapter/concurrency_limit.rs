@@ -35,8 +35,9 @@ impl Default for BatchLimiter {
 }
 
 impl BatchLimiter {
-    /// Creates the limit on how many sources process a batch at once. The rows per read are the router's `batch` size, clamped
-    /// to the range that sources read efficiently.
+    /// Creates the limiter for how many sources process a batch at once, which depends on the number of CPU cores. `batch`, the
+    /// router's batch size, sets the rows per source read. It is clamped to between 256 and 8,192, the range that sources read
+    /// efficiently.
     pub fn with_batch_size(batch: usize) -> Self {
         let permits = Semaphore::new(1 + resources::cores(MAX_CORES));
         Self { permits: Arc::new(permits), rows: batch.clamp(256, 8_192), backpressure: Backpressure::default() }

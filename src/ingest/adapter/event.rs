@@ -82,8 +82,9 @@ impl EventMaker {
         }
     }
 
-    /// Derives an event's occurrence ID, which identifies this reading of it for deduplication and reconciliation. It depends
-    /// on the row's origin in the source and on `output`, the record's index among those mapped from the row.
+    /// Derives an event's occurrence ID, which identifies one arrival of the event for deduplication and reconciliation. It is
+    /// computed from the event `id`, the row's location in the source, and `output`, the record's index among those mapped from
+    /// the row.
     pub fn occurrence(&self, id: &EventId, row: &Row, output: usize) -> Occurrence {
         let origin = [row.origin.as_str(), "/", output.to_string().as_str()].concat();
         match self.prefix_seed.as_ref().and_then(|_| IdPrefix::of_row(&row.origin)) {

@@ -35,9 +35,10 @@ fn is_too_many(load: &EndedLoad, vanished: i64, known: i64) -> bool {
     !few && i128::from(vanished) * 1_000_000 > i128::from(load.max_drop) * i128::from(known)
 }
 
-/// Finalizes each completely read or operator-released full load of a source object (one table or file pattern): deletes the
-/// records that it lacks, or holds it for approval. Skips a load that the `next` file continues. Returns `false` if cancelled
-/// first.
+/// Finalizes the full loads (complete snapshots) of a source object that have been read to the end or approved by an operator.
+/// It publishes deletions for the known records that a load lacks, or holds the load for approval.
+///
+/// Skips a load if the `next` file may be a further part of it. Returns `false` if cancelled first.
 pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) -> Result<bool, Error> {
     let mut loads = ended(ingestor, object).await?;
     loads.retain(|load| !next.is_some_and(|next| multi_file::continues_in(load, next)));
@@ -59,8 +60,11 @@ pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) 
     Ok(true)
 }
 
-/// Publishes the already decided deletions of a source object's full loads, unless a load must wait for the next batch. They do
-/// not depend on the source, which may be slow to respond. Returns whether a full load is still unfinished.
+/// Returns whether a source object has an unfinished full load (complete snapshot), after trying to publish the deletions that
+/// are already approved. This does not need the source, which may be slow to respond.
+///
+/// If a load is fully read but not yet compared with the known keys, it publishes nothing and returns `true`. That load must
+/// wait for the next batch.
 pub async fn has_unfinished(ingestor: &mut Ingestor, object: &str) -> Result<bool, Error> {
     let waits = ended(ingestor, object).await?.iter().any(|load| load.state == LoadState::Ended);
     Ok(waits || !finish(ingestor, object, None).await?)
@@ -70,8 +74,10 @@ async fn ended(ingestor: &Ingestor, object: &str) -> Result<Vec<EndedLoad>, Erro
     loads::ended(&ingestor.shared.store, ingestor.spec.slug.as_str(), object).await
 }
 
-/// Compares a completely read full load with the known record keys, and stores whether it is done, held for an operator, or may
-/// delete the missing records. Returns the load only in the last case.
+/// Compares a completely read full load (snapshot) with the known record keys, and stores the outcome. Returns the load if the
+/// records that it lacks may be deleted now, otherwise `None`.
+///
+/// The load is done if it lacks none. It is held for an operator if it lacks too many, has unreadable rows or cannot be dated.
 async fn decide(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Result<Option<EndedLoad>, Error> {
     let Some(load) = shared_keys::combined_load(ingestor, object, load).await? else { return Ok(None) };
     let is_undated = load.sequence == i64::MIN;
@@ -109,9 +115,10 @@ async fn decide(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Resu
     Ok((state == LoadState::Deleting).then_some(load))
 }
 
-/// Returns the timestamp in milliseconds for a full-load file without dated rows: the `day` in its name (`yyyymmdd` or
-/// `yyyymm`), but after `newest`, the time of the newest known record. `now` is only the cap and fallback, because it would
-/// make the file newer than those queued after it.
+/// Returns the timestamp, in milliseconds, of a full-load file that has no dated rows. It is the start of `day` from the file
+/// name (`yyyymmdd` or `yyyymm`), raised to just after `newest` (the newest known record) and capped at `now`.
+///
+/// An invalid `day` gives `now`. That is only a fallback, because it makes the file newer than those queued after it.
 fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
     let day = day.get(..4).zip(day.get(4..6)).and_then(|(year, month)| {
         let day_of_month = day.get(6..8).unwrap_or("01");
@@ -120,8 +127,9 @@ fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
     day.map_or(now, |day| day.max(newest.saturating_add(1)).min(now))
 }
 
-/// Stores the outcome (`state`) and key counts of a full load. The load supersedes older held loads of the same record keys,
-/// and the loads of the other source objects in the same scan for deleted rows.
+/// Stores the outcome (`state`) and key counts of a full load (complete snapshot). Unless its file arrived late, it supersedes
+/// earlier loads of the same record keys that are unfinished or await an operator. In a scan for deleted rows, it also
+/// supersedes that scan's loads of other source objects with those keys.
 async fn save_decision(
     ingestor: &Ingestor,
     object: &str,

@@ -70,8 +70,9 @@ struct PushFailure {
 }
 
 impl PushIntake {
-    /// Starts one background task per source system to ingest its pushed records. A task ends after its last response once the
-    /// intake is dropped. A sender that disconnects cancels its request, but not a batch that is published and not yet counted.
+    /// Starts one background task per source system to ingest the records that it pushes. Once the returned value is dropped,
+    /// each task answers its remaining requests and ends. If a sender disconnects, only its request is cancelled: a batch that
+    /// was already published is still counted.
     pub async fn start(specs: &[Arc<AdapterSpec>], shared: &AdapterContext, tasks: &mut JoinSet<()>) -> Result<Self, Error> {
         let mut systems = BTreeMap::new();
         for spec in specs {

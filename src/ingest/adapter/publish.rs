@@ -60,8 +60,9 @@ pub fn to_ordered_messages(bus: &dyn Bus, events: &[Event]) -> Vec<Ordered> {
     events.iter().map(|event| to_ordered_message(event, &mut rounds)).collect()
 }
 
-/// Converts the next event of a batch into a bus message that stays in order among those with the same partition key. `rounds`
-/// tracks the batch's earlier events, to decide in which publishing round it is sent.
+/// Converts the next event of a batch into a bus message whose ordering key is the event's partition key. `rounds` assigns it
+/// to a publishing round. Each round is sent after the previous one is confirmed, and never contains two versions of one
+/// record.
 pub fn to_ordered_message(event: &Event, rounds: &mut Rounds) -> Ordered {
     let mut hasher = FxHasher::default();
     event.partitionkey.hash(&mut hasher);

@@ -117,8 +117,9 @@ impl Poller {
         self.rereader.as_ref().is_some_and(|rereader| rereader.stall.is_stalled())
     }
 
-    /// Waits for `wait`, or until an operator requests a poll after `last_request`. Pending rereads run during the wait, and
-    /// resume after the next regular poll. `drained` says that the last poll succeeded.
+    /// Waits for `wait`, and runs pending rereads in the meantime. Returns early on cancellation, on a pause, when an operator
+    /// requests a poll after `last_request`, or when a reread ends or needs a poll. An unfinished reread resumes after the next
+    /// poll. `drained` means that the last poll succeeded.
     async fn wait_for_next_poll(&mut self, wait: Duration, last_request: i64, drained: bool) {
         let (until, cancel) = (Instant::now() + wait, self.shared.cancel.clone());
         let slug = self.spec.slug.clone();

@@ -65,8 +65,9 @@ impl OriginalIds {
 }
 
 impl SequenceOverrides {
-    /// Runs the mapping script on `row`, which is at index `number` in its batch, and replaces the sequences of the overridden
-    /// outputs. Returns the outputs, and the event ids that the overridden outputs had before.
+    /// Runs the mapping script on `row`, which is at index `number` in its batch. If these overrides have a raised sequence
+    /// (version number) for a mapped record, it replaces the record's own. Returns the mapped records, and the event ids that
+    /// the changed ones would otherwise have had.
     pub fn map(
         &self,
         spec: &AdapterSpec,
@@ -114,8 +115,9 @@ impl BatchInput<'_> {
         Ok(if overrides.0.is_empty() { mapped } else { map(&overrides) })
     }
 
-    /// Returns the raised sequences for those `records` that are newer than their stored latest version despite an older time,
-    /// because the hub's clock was ahead or a deleted key has reappeared.
+    /// Finds the `records` that would wrongly count as stale, and returns a higher sequence (version number) for each. Such a
+    /// record is newer than its stored latest version despite an older time, because the hub's clock was once ahead or a
+    /// deleted key has reappeared.
     async fn find_overrides(&self, store: &Store, records: &[(OutputIndex, &Event)]) -> Result<SequenceOverrides, Error> {
         let deletions = reappeared::deletions(store, &self.spec.slug, self.batch.load.as_ref()).await?;
         let reads_clock = self.spec.objects.iter().any(|object| object.mapper.reads_clock());
@@ -195,9 +197,11 @@ impl BatchInput<'_> {
     }
 }
 
-/// Whether the stored sequence `last` exceeds `sequence`, that of a record dated by the hub's clock, only because the clock was
-/// once ahead. A version from this morning really is newer than `%today`, because a file read at noon may have been written at
-/// night.
+/// Returns whether a stored version's sequence `last` exceeds a new record's `sequence` only because the hub's clock was once
+/// ahead. That is so if `last` is in the future, or less than a minute above `sequence`, as earlier overrides leave it.
+///
+/// Otherwise the stored version really is newer. For example, a file dated `%today` and read at noon may have been written at
+/// night, before a version from this morning.
 fn clock_was_ahead(last: i64, sequence: i64, now: i64) -> bool {
     last > now || last.saturating_sub(sequence) < MAX_OVERRIDE_DRIFT_MS
 }

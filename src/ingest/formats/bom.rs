@@ -36,11 +36,11 @@ pub fn detect_utf16(bytes: &[u8]) -> Option<&'static Encoding> {
     }
 }
 
-/// Rewinds a file and returns a reader that transcodes it to UTF-8 if it is UTF-16. `declared_wide` means UTF-16 for a file
-/// without a BOM.
+/// Rewinds a file and returns a reader for it, which transcodes UTF-16 to UTF-8. With `declared_wide`, a file without a BOM is
+/// read as UTF-16. A UTF-8 BOM is not removed.
 ///
-/// Also returns `Charset::Utf8` if the file is UTF-16 or has a BOM, and `None` if the declared charset applies. A UTF-8 BOM is
-/// not removed.
+/// The second result overrides the declared charset. It is `Some(Charset::Utf8)` if the file is UTF-16 or has a BOM, and `None`
+/// otherwise.
 ///
 /// # Errors
 /// The file cannot be read.

@@ -86,8 +86,11 @@ impl Scorer {
         self.number.is_some_and(|number| one.each(number).any(gives) || other.each(number).any(gives))
     }
 
-    /// Returns the similarity level of two birth dates in the same year if one is a 1 July that an ID number confirms,
-    /// otherwise `None`. That 1 July is no placeholder, so the dates really differ.
+    /// Compares two birth dates of the same year, one of which is 1 July. That date is usually a placeholder, but it is real if
+    /// an ID number of `one` or `other` encodes it.
+    ///
+    /// For a real 1 July and another exact date, returns `NEAR` if they are at most 60 days apart, otherwise `YEAR`. Returns
+    /// `None` in all other cases.
     fn against_midyear(&self, [left, right]: [&Value; 2], one: &impl HasFields, other: &impl HasFields) -> Option<Level> {
         let (Value::Date(first), Value::Date(second)) = (left, right) else { return None };
         let (given, vague, exact) = if first.is_vague() { (left, first, second) } else { (right, second, first) };
@@ -96,16 +99,17 @@ impl Scorer {
         is_real.then_some(if days <= MAX_LUNAR_OFFSET_DAYS { NEAR } else { YEAR })
     }
 
-    /// Returns whether a valid ID number of `holder` encodes `day`, the birth date of `other`, who has no ID number. The
-    /// holder's stated birth date is ignored, because it is often the lunar one.
+    /// Returns whether `other` has no ID number and their birth date `day` is the date encoded in a valid ID number of
+    /// `holder`. The birth date field of `holder` is ignored, because it often holds the lunar date.
     fn number_overrides_date(&self, holder: &impl HasFields, other: &impl HasFields, day: &Value) -> bool {
         let (Some(field), Value::Date(day)) = (self.number, day) else { return false };
         let gives = |value: &Value| matches!(value, Value::Number(number) if number.class.is_evidence() && number.birth.is_some_and(|born| Some(born) == day.date()));
         other.each(field).next().is_none() && holder.each(field).any(gives)
     }
 
-    /// Returns the match weight in bits of two field values at a similarity level, adjusted so that rare values count more.
-    /// `own` returns how many records of each compared person have that person's value.
+    /// Returns the match weight, in bits, of two values of `field` that compare at similarity `level`. Rare values weigh more
+    /// than common ones. `own` returns how many records of the two persons have `left` and `right` respectively, so that their
+    /// own records do not make a value look common.
     fn bits(&self, index: usize, field: &Field, level: Level, [left, right]: [&Value; 2], own: impl Fn() -> [u32; 2]) -> f32 {
         let weights = &self.weights.bits[index];
         let bits = match (left, right, level) {
@@ -142,8 +146,9 @@ fn stronger_comparison(kind: Kind, one: (Level, f32), other: (Level, f32)) -> (L
     }
 }
 
-/// Returns whether the addresses in `pair` agree at `level` only because one lacks the county or house number, while both
-/// persons also have addresses that include it.
+/// Returns whether two addresses agree at similarity `level` only because one of them is incomplete. That is so if one in
+/// `pair` lacks the house number or county, although both persons have addresses that give it. Those complete addresses may
+/// show two different homes.
 fn hides_two_homes(field: usize, level: Level, pair: [&Value; 2], one: &impl HasFields, other: &impl HasFields) -> bool {
     let [Value::Address(left), Value::Address(right)] = pair else { return false };
     let both_have = |predicate: &dyn Fn(&Address) -> bool| {
@@ -157,8 +162,9 @@ fn hides_two_homes(field: usize, level: Level, pair: [&Value; 2], one: &impl Has
     })
 }
 
-/// Returns whether two ID numbers nearly agree only because a truncated number fits both of two twins, while the persons'
-/// other, masked numbers show that they differ.
+/// Returns whether a near match (`level`) between the ID numbers `left` and `right` hides a conflict between the two persons'
+/// other numbers. For example, a truncated number fits both of two twins, while their masked numbers show different last
+/// digits.
 fn hides_two_numbers(
     field: usize,
     level: Level,
@@ -174,8 +180,9 @@ fn hides_two_numbers(
         && one.each(field).any(|hers| other.each(field).any(|theirs| differ(hers, theirs)))
 }
 
-/// Returns a field's values without those that would hide a mismatch. It skips a placeholder, year or month when the real
-/// birth date is known, and a sex that one record gives against three or more.
+/// Returns a person's values for `field`, except weak values that could hide a mismatch. A vague birth date (a placeholder, or
+/// only a year or month) is skipped if the real date is known. A sex given by one record is skipped if three or more records
+/// give another.
 fn informative_values(field: usize, one: &impl HasFields) -> impl Iterator<Item = &Value> {
     let is_placeholder = move |day: &PartialDate| {
         let is_real = |other: &PartialDate| match () {

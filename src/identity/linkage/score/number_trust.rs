@@ -39,8 +39,8 @@ impl Scorer {
         !has_number && (is(&field.clash) || (is(&field.veto) && !self.birth_date_supports_link(&score)))
     }
 
-    /// Returns how far a shared ID number proves that two records or persons are the same, judging by their names and other
-    /// fields.
+    /// Rates a shared ID number as proof that two records or persons are the same, by comparing their names and other fields.
+    /// The result ranges from `Sure` (nothing contradicts the number) to `Clash` (it belongs to someone else).
     pub fn number_trust(&self, one: &impl HasFields, other: &impl HasFields) -> NumberTrust {
         let mut trust = NumberTrust::Sure;
         let (mut against, mut is_uninformative) = (false, false);
@@ -75,8 +75,8 @@ impl Scorer {
         }
     }
 
-    /// Returns whether the explicitly stated birth dates clearly differ. Dates derived from the shared number always agree
-    /// and would hide that.
+    /// Returns whether two records or persons both state a birth date, and the dates clearly differ. Dates derived from their
+    /// shared ID number are ignored, because those always agree.
     fn state_two_birthdays(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(date) = self.rules.of_kind(Kind::Date) else { return false };
         let levels = |left| other.stated(date).filter_map(move |right| self.compare(Kind::Date, left, right));
@@ -110,8 +110,9 @@ impl Scorer {
         })
     }
 
-    /// Returns whether two names in Latin letters may be spellings of one name (LEE MINJUN, YI MIN-JOON). Both must give the
-    /// same passport number and state the same birth date, which that number does not encode.
+    /// Returns whether two records or persons have Latin names that may be spellings of one name, such as LEE MINJUN and YI
+    /// MIN-JOON. The names themselves are not compared. The evidence is an equal passport or other document number, plus an
+    /// equal stated birth date, which such a number does not encode.
     fn are_spellings(&self, name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
         let (Some(number), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
         let is_in_letters = |value: &Value| matches!(value, Value::Name(name) if name.is_latin() && name.kin.is_own());
@@ -122,10 +123,10 @@ impl Scorer {
             && one.stated(date).any(|left| other.stated(date).any(|right| left == right))
     }
 
-    /// Returns whether the names cannot contradict an equal ID number: one only describes a person by kinship, or a
-    /// foreigner's name is in two scripts.
+    /// Returns whether the names of two records or persons cannot be compared, and so cannot contradict an equal ID number.
+    /// Either exactly one name describes a relative (王丽之子), or both are foreigners and only one name is in Latin letters.
     ///
-    /// A birth certificate is always the child's and never that of the parent named in its description.
+    /// False for 王丽 and 王丽之子 with a birth certificate number, which is always the child's and never the parent's.
     fn are_of_two_kinds(&self, field: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
         let is_foreign = || {
             let fits = |value: &Value| matches!(value, Value::Number(number) if number.is_foreign());

@@ -25,8 +25,9 @@ pub(super) struct Probabilities {
 }
 
 impl Probabilities {
-    /// Returns the initial probabilities for training. A field that `prior` has with the same name and levels takes its m
-    /// (probabilities for records of one person) from there. Other fields assume that such records mostly agree.
+    /// Returns the initial probabilities for training. For each field, m is the probability of each similarity level between
+    /// two records of one person. It is copied from `prior` if that has a field with the same name and levels, and otherwise
+    /// assumes that such records mostly agree. The u probabilities start equal to m.
     pub(super) fn start(rules: &Rules, prior: &Model) -> Self {
         let mut m = vec![[0.0; MAX_LEVELS]; rules.fields.len()];
         for (row, field) in m.iter_mut().zip(&rules.fields) {
@@ -80,8 +81,9 @@ impl Probabilities {
         if one + two > 0.0 { one / (one + two) } else { 0.0 }
     }
 
-    /// Returns the estimated number of record pairs in `all` that are the same person, and their comparison patterns. Counts
-    /// only patterns without a veto whose match probability, judged by `fields`, is at least `min_posterior`.
+    /// Selects the comparison patterns (one similarity level per field) in `all` that almost certainly mean one person. Judged
+    /// by `fields`, a pattern must have no veto and a match probability of at least `min_posterior`. Returns (expected number
+    /// of true matches among the selected pairs, selected patterns with their counts).
     pub(super) fn certain(&self, rules: &Rules, all: &Patterns, fields: &[usize], min_posterior: f64) -> (f64, Patterns) {
         let (mut found, mut certain) = (0.0, Patterns::default());
         for (pattern, count) in all.sorted() {

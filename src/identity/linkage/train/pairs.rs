@@ -101,8 +101,9 @@ fn by_key(rules: &Rules, records: &[Record], number: Option<usize>) -> Vec<Vec<(
     found
 }
 
-/// Appends to `pairs` the pairs of records that share a hash in `found`, in hash order, up to about [`MAX_PAIRS_PER_KEY`]. Each
-/// item is the two record indexes packed in a `u64`, and `list`, the index of the blocking key.
+/// Appends to `pairs` every pair of records that share a hash in `found`, a list of (key hash, record index). Very common
+/// hashes are skipped, and it stops after about [`MAX_PAIRS_PER_KEY`] pairs. Each new item is (both record indexes packed in a
+/// `u64`, `list`), where `list` is the index of the blocking key.
 fn append_pairs(found: &mut [(u64, u32)], list: u32, pairs: &mut Vec<(u64, u32)>) {
     found.sort_unstable_by_key(|(hash, _)| *hash);
     let enough = pairs.len() + MAX_PAIRS_PER_KEY;

@@ -83,8 +83,8 @@ impl Address {
         Some(Self { full, site, also, district, city, town, inside })
     }
 
-    /// Returns whether the address names a housing estate after its street and house number. A village named alongside, unlike
-    /// an estate, has the same house number as the main place.
+    /// Returns whether the address names a housing estate after its street and house number. A village as the second place name
+    /// does not count. It is recognised by sharing the house number of the first place.
     pub fn has_estate(&self) -> bool {
         self.also.place != 0 && self.inside.is_of_house() && self.also.door != self.site.door
     }

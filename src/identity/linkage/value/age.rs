@@ -29,11 +29,11 @@ const UNITS: [(&str, u32); 17] = [
 /// Words for an age below one year.
 const OF_INFANTS: [&str; 6] = ["新生儿", "新生", "刚出生", "满月", "未满月", "半岁"];
 
-/// Returns the birth year implied by a child's age in `text`, assuming that the age is current. `born_by_number` is the birth
-/// date in the record's ID number.
+/// Converts a child's age in `text` to a birth year, counting back from today. The date of writing is unknown, so the year only
+/// serves to distinguish a child from its mother.
 ///
-/// It is unknown when the age was written, so the year only serves to distinguish a child from its mother. The result is `None`
-/// unless the ID number is of someone a generation older, or the child is an infant without a number.
+/// `born_by_number` is the birth date in the record's ID number, and must be at least 14 years earlier. Without it, the age
+/// must be 0. Returns `None` otherwise, or if `text` is not an age below 14.
 pub fn year_of_child(text: &str, born_by_number: Option<PartialDate>) -> Option<PartialDate> {
     let age = years(text).filter(|age| *age < GENERATION)?;
     let year = u16::try_from(clock::today().year()).ok()?.checked_sub(age)?;

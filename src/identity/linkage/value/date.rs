@@ -92,8 +92,8 @@ impl PartialDate {
         self.packed() == 19_700_101
     }
 
-    /// Returns whether this date equals `other` apart from the century, or is its six-digit form misread as a year and a
-    /// month.
+    /// Returns whether this date could be `other` written without its century, as `yymmdd`. Either the two differ at most in
+    /// the century, or the six digits were misread as a year and a month: 2001-05 for 1920-01-05.
     pub fn is_short_for(self, other: Self) -> bool {
         let short = if self.day == 0 { self.packed() / 100 } else { self.packed() % 1_000_000 };
         short == other.packed() % 1_000_000

@@ -95,7 +95,8 @@ fn division_tables() -> &'static DivisionTables {
     })
 }
 
-/// Returns the entries indexed under the first two characters of `text`.
+/// Looks up the first two characters of `text` in the prefix index `lists`, and returns the entries stored under them. Empty if
+/// there are none or `text` is too short.
 fn listed<'a, T>(lists: &'a PrefixIndex<T>, text: &str) -> &'a [T] {
     first_two(text).and_then(|start| lists.get(&start)).map_or(&[], Vec::as_slice)
 }

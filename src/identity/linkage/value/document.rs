@@ -161,8 +161,9 @@ fn before_remark(text: &str) -> Option<&str> {
     (is_label || is_harmless).then_some(number)
 }
 
-/// Returns whether ten digits may be an eight-digit Taiwan travel permit number followed by its issue count. An office's
-/// consecutive internal numbers differ only in the last digits and must not be truncated.
+/// Returns whether ten digits may be an eight-digit Taiwan travel permit number followed by an issue count below 20. False if
+/// they start with 19, 20 or 22, like an office's internal numbers. Those differ only in their last digits and must not be
+/// truncated.
 fn may_have_issue_count(digits: &str) -> bool {
     !OFFICES.iter().any(|start| digits.starts_with(start)) && &digits[8..] < "20"
 }

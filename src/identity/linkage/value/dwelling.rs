@@ -190,9 +190,10 @@ pub(super) fn without_stages(address: &str) -> (Cow<'_, str>, [u8; 2]) {
     (text, stages)
 }
 
-/// Splits the label of an estate's phase or section, such as `A`, `2` (also for 二) or 东, from the end of `before`. Returns
-/// (preceding text, label), or `None` if it is no label. `is_quarter` means that 区 follows, and `has_house` that a house number
-/// follows that.
+/// Splits the label of a housing estate's phase (期) or section (区) from the end of `before`, the address text preceding that
+/// suffix. Returns (remaining text, label), such as `A`, `2` for 二, or 东. Returns `None` if there is no label.
+///
+/// `is_quarter` means that the suffix is 区, and `has_house` that a house number follows it.
 fn marked(before: &str, is_quarter: bool, has_house: bool) -> Option<(&str, String)> {
     let name = before.trim_end_matches(|c: char| c.is_ascii_alphanumeric());
     if name.len() < before.len() {

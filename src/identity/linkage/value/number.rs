@@ -94,14 +94,17 @@ impl Number {
             && self.chars[1..BIRTH_CERTIFICATE].iter().all(u8::is_ascii_digit)
     }
 
-    /// Returns whether the sequence is 000. Software builds such numbers from county and birth date, so twins get the same
-    /// one. But it may also be genuine.
+    /// Returns whether digits 15 to 17 (the sequence code) of an undamaged resident ID number are 000. Software builds such
+    /// numbers from county and birth date, so twins get the same one. But the number may also be genuine.
     pub fn may_be_made_up(&self) -> bool {
         self.form == 0 && self.class != Class::Bad && self.chars[14..].starts_with(b"000")
     }
 
-    /// For a resident ID number that ends in 000 and passes the checksum, returns it as a fully valid number, assuming that a
-    /// spreadsheet did not truncate it. Also applies to an upgraded 15-digit number that ends in 000. Otherwise returns `None`.
+    /// Returns a copy of this resident ID number marked as fully valid, if it ends in 000 and passes the checksum or was
+    /// upgraded from 15 digits. Returns `None` for other numbers and for placeholders.
+    ///
+    /// Such numbers are normally distrusted, because spreadsheets replace the last three digits with zeros. This function
+    /// assumes that the zeros are genuine.
     pub fn with_genuine_zeros(&self) -> Option<Self> {
         let applies = match self.class {
             Class::Bad => self.zeros_may_be_genuine,
@@ -121,8 +124,9 @@ impl Number {
         (!genuine.is_dummy()).then_some(genuine)
     }
 
-    /// Returns whether the number is a placeholder built from the date 1900-01-01 or from repeated ones, which upgrading 15
-    /// digits makes valid. A whole county shares such a number, and it belongs to nobody.
+    /// Returns whether this ID number is a placeholder: its county code is followed by 19000101 or 19111111111. Upgrading a
+    /// 15-digit placeholder to 18 digits gives it a valid checksum. A whole county shares such a number, and it belongs to
+    /// nobody.
     pub fn is_dummy(&self) -> bool {
         let is_placeholder = self.chars[6..].starts_with(b"19000101") || self.chars[6..].starts_with(b"19111111111");
         // An odd number has that date when its century is unknown.
@@ -158,11 +162,11 @@ impl Number {
         }
     }
 
-    /// Marks the ID number as unreliable (`Class::Odd`) if the birth date encoded in it is far from `stated`, the record's
-    /// birth date.
+    /// Marks the ID number as unreliable (`Class::Odd`) if its encoded birth date is far from `stated`, the record's birth
+    /// date.
     ///
-    /// The first 15 digits of a person born from 2001 to 2012 can also parse as an old number from 1920. The stated date
-    /// decides which it is.
+    /// One case is repaired instead. An 18-digit number from 2001 to 2012 that was cut to 15 digits also parses as an old
+    /// number from 1920. If the truncated reading gives `stated`, it replaces this number.
     pub fn compare_birth(&mut self, stated: PartialDate) {
         if !self.is_far_from(stated) {
             return;

@@ -151,8 +151,9 @@ fn split_extension(text: &str) -> (&str, u16) {
     (dialled, digits.parse().unwrap_or(0))
 }
 
-/// Splits a string that holds two phone numbers separated only by a space or a word. Otherwise yields a lone mobile number or
-/// the whole string, because one number may contain spaces too.
+/// Splits a string into at most two phone numbers, even if only a space or a word separates them. Two runs of seven or more
+/// digits are two numbers. A single mobile number is returned without the surrounding text. Any other string is returned whole,
+/// because one number may contain spaces.
 fn split_numbers(text: &str) -> impl Iterator<Item = &str> {
     // Digits after an extension marker are not a second number.
     let dialled = split_at_extension(text).map_or(text, |(dialled, _)| dialled);

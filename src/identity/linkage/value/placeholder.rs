@@ -45,11 +45,11 @@ pub fn placeholder_kind(text: &str) -> Option<Unnamed> {
     Some(if parts(text).any(kin::mentions_relative) { Unnamed::Somebody } else { kind })
 }
 
-/// Returns whether the ID number next to the placeholder name `text` belongs to someone else. `is_born_as_numbered` says that
-/// the record's birth date equals the date in that number.
+/// Returns whether the placeholder name `text`, such as 新生儿, implies that the record's ID number belongs to someone else.
+/// `is_born_as_numbered` means that the record's birth date equals the date in that number.
 ///
-/// A foundling's own number matches the birth date that the institution gives. For a relative (新生儿, 儿子(王丽)) a match proves
-/// nothing, because software fills in the birth date from the number.
+/// For a foundling, equal dates show that the number is their own. For a relative (新生儿, 儿子(王丽)) they prove nothing, because
+/// software fills in the birth date from the number.
 pub fn implies_borrowed_number(text: &str, is_born_as_numbered: bool) -> bool {
     // 无名男婴 is not anyone's relative.
     let is_relative = |part: &str| kin::is_relation(part) || (nameless(part).is_none() && kin::names_a_relative(part));
@@ -69,7 +69,8 @@ fn has_letters(text: &str) -> bool {
     text.chars().filter(|c| c.is_alphabetic()).count() > 1
 }
 
-/// Splits a string at brackets. Skips the part 女, which may be the sex of the number's holder.
+/// Splits a name field at opening and closing brackets. Omits a part that is just 女, because it may mean "female" for the ID
+/// number's holder instead of "daughter".
 fn parts(text: &str) -> impl Iterator<Item = &str> {
     text.split(|c: char| OPENING.contains(&c) || CLOSING.contains(&c)).filter(|part| *part != "女")
 }

@@ -99,8 +99,9 @@ impl Site {
     }
 }
 
-/// Returns the hash of the town or subdistrict among an address's named `parts`, or 0 if there is none. Its suffix is ignored,
-/// because many townships have become towns. So is a preceding county without its 县.
+/// Returns the hash of the town or subdistrict among an address's named `parts`, or 0 if there is none. The suffix (镇, 乡) is
+/// ignored, because many townships have become towns. A leading county name without its 县 is ignored too. `numbers` is the
+/// address from the first digit on.
 pub(super) fn town(parts: &[&str], numbers: &str) -> u16 {
     let Some((last, before)) = last_named(parts, numbers) else { return 0 };
     // A street may cross several subdistricts, but a village, ward or community lies in one.
@@ -205,8 +206,8 @@ pub(super) fn is_ward(numbers: &str) -> bool {
     after_first_number(numbers).starts_with('委')
 }
 
-/// Returns whether the first number after the address part `part` is a street number rather than a building, judging by the
-/// part's name or by a housing estate that follows.
+/// Returns whether the first number in `numbers`, the text after the address part `part`, is a street number and not a building
+/// number. That is so if `part` is a street or lane, such as 民康路 or 民康路东, or if a housing estate follows the number.
 pub(super) fn is_of_street(part: &str, numbers: &str) -> bool {
     let street = part.rsplit_once(['路', '街', '道', '巷', '同']);
     street.is_some_and(|(_, rest)| rest.is_empty() || is_side(rest)) || Site::of_estate(numbers).is_some()
@@ -234,11 +235,11 @@ fn half(hash: u64) -> u32 {
     (hash >> 32) as u32 | 1
 }
 
-/// Splits the text of an address into named parts, such as county, town and village, after each suffix. A part has at least two
-/// characters, so `大街`, `街道` and `社区` end only once.
+/// Splits the address text `names` into parts such as county, town and village, cutting after each suffix (县, 镇, 村 and so on).
+/// A part has at least two characters, so 街道 is not cut after both 街 and 道.
 ///
-/// After a prefecture or county of Jilin, only known cities and counties end a part. `is_in_jilin` says that one preceded
-/// `names`.
+/// Once a prefecture or county of Jilin has appeared, a city or county suffix ends a part only if the name is known.
+/// `is_in_jilin` means that one appeared before `names`.
 pub(super) fn parts(names: &str, mut is_in_jilin: bool) -> SmallVec<&str, 8> {
     let mut parts: SmallVec<&str, 8> = SmallVec::new();
     let (mut start, mut length, mut last) = (0, 0, ' ');

@@ -12,8 +12,9 @@ use crate::linkage::{
 };
 
 impl Scorer {
-    /// Returns whether two names only describe a child of the same mother, such as 王丽之女 and 王丽之婴, and the birth date or sex
-    /// does not confirm that it is the same child. A mother may have several.
+    /// Returns whether two records or persons are named only as a child of the same mother, such as 王丽之女 and 王丽之婴, and may be
+    /// two different children. That is so if their birth dates do not agree, or if one's sex contradicts the other's
+    /// description.
     pub(super) fn may_be_two_children(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(name) = self.rules.of_kind(Kind::Name).filter(|name| score.levels[*name] == Some(DROPPED)) else { return false };
         let has_other_sex = |sex: usize| contradicts_sex(name, sex, one, other) || contradicts_sex(name, sex, other, one);
@@ -21,8 +22,9 @@ impl Scorer {
             && (!self.agree_in_birthday(score) || self.rules.of_kind(Kind::Category).is_some_and(has_other_sex))
     }
 
-    /// Returns whether two children who are only described by a parent's name may be siblings born in different years, or
-    /// children of two namesakes in different villages. Newborns share few birth dates, so an equal one is weak evidence.
+    /// Returns whether two children who are named only by a parent, as in 王丽之子, may be different children. They may be siblings
+    /// if born in different years, or children of two namesakes if their homes differ. An equal birth date is weak evidence,
+    /// because newborns share few dates. False if their ID numbers are equal.
     pub(super) fn may_be_of_two_births(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let are_children = |name: usize| names(name, one).chain(names(name, other)).all(|it| it.kin.is_child());
         if !self.are_relatives(one, other) || !self.rules.of_kind(Kind::Name).is_some_and(are_children) {
@@ -38,8 +40,11 @@ impl Scorer {
     }
 }
 
-/// Returns whether one is described as the son and the other as the daughter of the same mother. Without this, a description that
-/// fits either sex would merge the twins. 金顺子 and 金顺女 are real names, unless one of the persons also has a description.
+/// Returns whether `one` and `other` are named as the son and the daughter of the same mother, such as 王丽之子 and 王丽之女. Without
+/// this check, a name that fits either sex would merge the twins.
+///
+/// 金顺子 and 金顺女 count as real names, unless one of the persons also has a name that clearly describes a relative. `name` is the
+/// name field's index.
 pub(super) fn are_son_and_daughter(name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     names(name, one).chain(names(name, other)).any(|it| !it.kin.is_own())
         && children(name, one)
@@ -56,8 +61,8 @@ fn contradicts_sex(name: usize, sex: usize, one: &impl HasFields, other: &impl H
     children(name, one).any(|(_, sexes)| has_other_sex(sex, sexes, other))
 }
 
-/// For each name that may describe a son or daughter, returns the sounds of the mother's name, the implied sex and the opposite
-/// sex.
+/// Finds the names of a record or person that may describe a son or daughter, such as 王丽之子. For each, returns (syllable IDs of
+/// the mother's name, [implied sex code, opposite sex code]). `field` is the index of the name field.
 fn children(field: usize, one: &impl HasFields) -> impl Iterator<Item = (&[u16], [&'static str; 2])> {
     names(field, one).filter_map(Name::as_described).filter_map(|(mother, kin)| Some((mother, kin.sexes()?)))
 }

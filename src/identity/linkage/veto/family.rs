@@ -71,8 +71,9 @@ impl Tally {
     }
 }
 
-/// Returns whether the birth dates of `one` and `other` have the same year and one of them has no exact day. Rules without the
-/// similarity level `vague` treat those as different birth dates.
+/// Returns whether `one` and `other` have birth dates in the same year, and one of the dates has no exact day. `field` is the
+/// index of the birth date field. The check is needed because matching rules without the similarity level `vague` score such
+/// dates as different.
 fn may_be_same_day(field: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
     let fit = |left: &Value, right: &Value| match (left, right) {
         (Value::Date(left), Value::Date(right)) => left.year == right.year && (left.is_vague() || right.is_vague()),
@@ -82,8 +83,11 @@ fn may_be_same_day(field: usize, one: &impl HasFields, other: &impl HasFields) -
 }
 
 impl Scorer {
-    /// Sets the veto flags in `score` if two records or persons share a home and differ as members of one family would.
-    /// Doubtful pairs still go to review.
+    /// Sets `score.vetoed`, which forbids an automatic link, if two records or persons share a home but differ in personal
+    /// fields as family members would. With an equal ID number, at least two such fields must differ.
+    ///
+    /// Clear cases also get `score.skip_review`, while doubtful pairs still go to review. Does nothing if the veto for
+    /// relatives is disabled.
     pub(super) fn veto_relatives(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
         if !self.has_families || self.bits_of_home(score) < SAME_HOME_BITS {
             return;
@@ -104,8 +108,10 @@ impl Scorer {
         fields.filter(|(field, _)| field.scope == FieldScope::Household).map(|(_, bits)| bits.max(0.0)).sum()
     }
 
-    /// Returns whether the veto for relatives should be disabled for a file: it has one person per home, and has typos that
-    /// look like relatives. A clean file gains nothing from disabling the veto, and its few families would be merged.
+    /// Returns whether the rule against linking similar members of one household should be disabled for the file `records`.
+    /// That is so if the file has almost no families, but has typos that the rule would mistake for relatives.
+    ///
+    /// A file without such typos gains nothing from disabling the rule, and its few families would be merged.
     pub(in super::super) fn shows_no_families(&self, records: &[Record]) -> bool {
         // Sort by content, so that the order of the file does not matter and duplicates count once.
         let contents = |record: &Record| hash(&record.values.iter().map(|it| it.as_ref().map(Value::term)).collect::<Vec<_>>());

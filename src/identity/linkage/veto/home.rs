@@ -53,8 +53,9 @@ impl Scorer {
             && !one.each(home).any(|left| other.each(home).any(|right| is_private_home(left, right)))
     }
 
-    /// Returns whether the birth dates differ and one of the two lives in an institution. Its children share a surname and a
-    /// phone, and their estimated birth dates may be one digit apart.
+    /// Returns whether two records or persons have different birth dates, and either has the address of an institution such as
+    /// an orphanage. They may then be two residents. Children there share a surname and a phone, and their estimated birth
+    /// dates may be one digit apart.
     pub(super) fn is_another_resident(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(home) = self.rules.of_kind(Kind::Address) else { return false };
         self.level(score, Kind::Date).is_some()
@@ -62,8 +63,11 @@ impl Scorer {
             && one.each(home).chain(other.each(home)).any(is_collective)
     }
 
-    /// Sets `score.same_home` if the address or phone supports the match, and `score.weak_evidence` if only name and birth date
-    /// do while the name is inexact or the other fields disagree.
+    /// Updates `score` with the evidence of address and phone. Sets `same_home` if either supports the match. Sets
+    /// `weak_evidence` if neither they nor an ID number do, and the name is inexact or other fields disagree.
+    ///
+    /// An equal name in the same home also raises `score.person` to the rules' threshold, because household members do not
+    /// share a name.
     pub(super) fn weigh_home(&self, score: &mut Score) {
         let threshold = self.rules.decide.against;
         let mut against = 0.0;

@@ -104,10 +104,11 @@ impl Scorer {
         self.check_required_fields(score, one, other);
     }
 
-    /// Returns whether the candidate who scored `other` matches a record nearly as well as the candidate who scored `best`.
+    /// Returns whether a second candidate (score `other`) matches a record nearly as well as the best candidate (score `best`),
+    /// which makes the match ambiguous.
     ///
-    /// A twin is no rival if the full name is readable and is not the twin's. Neither is the relative whose ID number was
-    /// given, if name and home match the best candidate.
+    /// A twin does not count if the record's full name is readable and is not the twin's. A relative whose ID number the record
+    /// gives does not count if name and home match the best candidate.
     pub(super) fn is_rival(&self, best: &Score, other: &Score) -> bool {
         let is_named = self.level(best, Kind::Name).is_some_and(|level| level <= 1);
         let is_other = !self.number_supports_link(other) || (best.same_home && self.level(other, Kind::Name) >= Some(SURNAME));
@@ -134,8 +135,9 @@ impl Scorer {
         has_other_name || (score.weak_evidence && (score.other_veto || is_other(Kind::Category) || is_other(Kind::Date)))
     }
 
-    /// Sets `score.lacks_required` if none of the fields that the rules require supports a match, and `score.nameless` if none
-    /// of them could be compared at all.
+    /// Sets `score.lacks_required` if none of the fields that the rules require supports a match. It is also set if both names
+    /// only describe a relative (王丽之子), and neither birth date nor ID number confirms the match. Sets `score.nameless` too if
+    /// no required field has a value on both sides.
     fn check_required_fields(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
         let needed = &self.rules.decide.needed;
         score.lacks_required = !needed.is_empty() && needed.iter().all(|index| score.by_field[*index] <= 0.0);

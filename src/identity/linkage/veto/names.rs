@@ -12,11 +12,11 @@ use crate::linkage::{
 };
 
 impl Scorer {
-    /// Returns whether birth date, sex and home confirm that a different name under the same ID number is a typo or a name
-    /// change.
+    /// Returns whether two records or persons with a matching ID number but different names are confirmed as one person by
+    /// birth date, sex and home. The name difference is then a typo or a name change. A name change needs more than one record
+    /// with the old or the new name.
     ///
-    /// Values derived from the number do not count, because a son listed under his father's number has the same ones. A name
-    /// change needs more than one record with the old or the new name.
+    /// Values derived from the number do not count, because a son listed under his father's number has the same ones.
     pub(super) fn is_confirmed_by_other_fields(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let is = |kind: Kind, worst: Level| self.is_within(score, kind, worst);
         let is_same_sex = self.level(score, Kind::Category).is_none_or(|level| level == 0);
@@ -31,10 +31,11 @@ impl Scorer {
             && one.stated(date).any(|left| other.stated(date).any(|right| is_same_day(left, right)))
     }
 
-    /// Returns whether two records are one baby before and after being named: they have the same birth certificate number, and
-    /// one has a name that a hospital may have derived from the mother's, such as 王丽婴 or 王丽子.
+    /// Returns whether two records are one baby before and after being named. They must have the same birth certificate number,
+    /// and exactly one must have a name that a hospital may have derived from the mother's, such as 王丽婴 or 王丽子.
     ///
-    /// Real names also end this way, so the surnames must differ. The mother has the same surname, and so does a twin of 金顺子.
+    /// The surnames must also differ, because real names such as 金顺子 end this way too. With an equal surname, the other record
+    /// could be the mother or a twin.
     fn is_baby_named_later(&self, name: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(number) = self.number else { return false };
         let is_ward_name = |it: &Name| matches!(it.chars.as_slice(), [_, _, .., '婴' | '子' | '女' | 'B']);
@@ -52,8 +53,11 @@ impl Scorer {
             && one.each(name).all(|left| other.each(name).all(|right| fits(left, right)))
     }
 
-    /// Returns whether similar names may belong to relatives in one home. That holds if the sex differs, as with twins. It also
-    /// holds without a birth date, if the name parts are swapped (father and son) or masked (sisters).
+    /// Returns whether the two similar, but not equal, names compared in `score` may belong to two relatives. That is so if the
+    /// sex differs and the ID numbers are not equal, as with twins.
+    ///
+    /// It is also so if the name parts are swapped (father and son) or masked (sisters), no birth dates can be compared, and no
+    /// ID number supports the match.
     pub(super) fn may_be_kin(&self, score: &Score) -> bool {
         let Some(name @ (HOMOPHONE | LOOK_ALIKE | SWAPPED | WILD | LETTERS | DROPPED)) = self.level(score, Kind::Name) else {
             return false;
@@ -87,9 +91,10 @@ impl Scorer {
             && other.each(name).any(is_unisex)
     }
 
-    /// Returns whether one name is longer than the name in several records of the other person, and neither birth date nor ID
-    /// number supports a match. Clerks drop characters but do not add them, so 王雨婷 may be the sister of 王雨. A former name may
-    /// have any length.
+    /// Returns whether one side's name is longer than every name of the other side, which has several records. Clerks drop
+    /// characters but do not add them, so 王雨婷 may be the sister of 王雨.
+    ///
+    /// False if the birth date or ID number supports a match, or if either side gives a former name, which may have any length.
     pub(in super::super) fn has_extra_character(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(name) = self.rules.of_kind(Kind::Name).filter(|name| matches!(score.levels[*name], Some(HOMOPHONE | DROPPED)))
         else {
@@ -114,11 +119,11 @@ impl Scorer {
         matches!(names, Some((Value::Name(one), Value::Name(other))) if one.kin.has_conflicting_ordinal(other.kin))
     }
 
-    /// Returns whether marks in the names of two records or persons show them to be different, such as 王丽(大) and 王丽(小), or a
-    /// parent and a child.
+    /// Returns whether marks in the names of two records or persons show that they are different people, such as 王丽(大) and
+    /// 王丽(小), or a parent and a child.
     ///
-    /// All names of a person count, or 王丽 would merge 王丽(大) and 王丽(小). A person with both marks matches either. If the ID
-    /// number clearly belongs to both, numerals are ignored because each source assigns its own.
+    /// All names of each person are checked, so that a plain 王丽 cannot join 王丽(大) and 王丽(小). A person with both marks matches
+    /// either. Numerals are ignored if the ID number clearly belongs to both, because each source assigns its own.
     pub(in super::super) fn have_conflicting_marks(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.rules.of_kind(Kind::Name) else { return false };
         let separates = |left: OrdinalMark, right: OrdinalMark| {
@@ -137,8 +142,8 @@ impl Scorer {
             || are_son_and_daughter(field, one, other)
     }
 
-    /// Returns whether the names differ only by JR. One man may be written with and without it, so an equal stated birth date
-    /// means the same person.
+    /// Returns whether two records or persons may be father and son, because their Latin names are equal except that only one
+    /// has the suffix JR. False if they state the same birth date, because one man may be written with and without it.
     fn may_be_father_and_son(&self, field: usize, one: &impl HasFields, other: &impl HasFields) -> bool {
         let same_birth_date = |date: usize| one.stated(date).any(|left| other.stated(date).any(|right| left == right));
         let any_two = |are_juniors_alike: bool| {
@@ -163,10 +168,11 @@ impl Scorer {
             && self.borrows_a_womans_number(baby, mother)
     }
 
-    /// Returns whether the bracket in 王丽(女), who has no other name, may mean a child of 王丽 instead of her sex.
+    /// Returns whether `child`, known only by a name such as 王丽(女), may be a child of `parent` (王丽). The bracketed `mark` can
+    /// mean either a sex or a son or daughter.
     ///
-    /// The record must not give her birth date. In addition, either person has a different sex than the bracket, or the record
-    /// has a birth certificate that she lacks.
+    /// `child` must not state the parent's birth date. In addition, either person's sex must contradict the mark, or `child`
+    /// must have a birth certificate number that `parent` lacks.
     fn may_be_a_child(&self, field: usize, mark: OrdinalMark, child: &impl HasFields, parent: &impl HasFields) -> bool {
         let Some(sexes) = mark.sexes() else { return false };
         let is_marked = |value: &Value| matches!(value, Value::Name(it) if it.kin.is_own() && it.marks.contains(&mark));
@@ -183,8 +189,9 @@ impl Scorer {
             && (self.rules.of_kind(Kind::Category).is_some_and(is_other_sex) || self.number.is_some_and(has_certificate))
     }
 
-    /// Returns whether the full names (of equal length, or both with a dot) belong to different persons. Brothers may share a
-    /// shortened name, so that is ignored.
+    /// Returns whether the full names of two records or persons differ enough to veto a match. It compares only the longest
+    /// names, if both sides have that length, or the names with a middle dot (·). Shortened names are ignored, because brothers
+    /// may share one.
     pub(super) fn have_different_full_names(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(index) = self.rules.of_kind(Kind::Name) else { return false };
         let field = &self.rules.fields[index];

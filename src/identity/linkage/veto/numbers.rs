@@ -9,8 +9,8 @@ use crate::linkage::{
 };
 
 impl Scorer {
-    /// Returns whether the valid ID numbers of two records or persons belong to different persons. A malformed number beside
-    /// them is compared more leniently and would hide the conflict.
+    /// Returns whether two records or persons both have valid ID numbers, and every pair of those numbers conflicts. Malformed
+    /// numbers are ignored, because they are compared more leniently and would hide the conflict.
     pub(super) fn good_numbers_contradict(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let is_good = |value: &&Value| value.is_good_number();
@@ -18,11 +18,11 @@ impl Scorer {
         one.each(field).filter(is_good).flat_map(levels).min() >= Some(CONFLICT)
     }
 
-    /// Returns whether two different ID numbers suggest namesakes: they encode the same birth date, but the county or the home
-    /// differs.
+    /// Returns whether the differing ID numbers of two records or persons suggest two people with the same name. That is so if
+    /// the numbers encode the same birth date, but their county codes or the addresses differ.
     ///
-    /// A malformed or disputed number is usually weak evidence. But a typo changes less, a relative has another birth date, and
-    /// a twin has the same county and home.
+    /// A malformed or untrusted number is usually weak evidence. But a typo would change less, a relative would have another
+    /// birth date, and a twin would have the same county and home.
     pub(super) fn has_a_namesakes_number(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number else { return false };
         let has_other_home = self.level(score, Kind::Address).is_some_and(|level| level > SAME_STREET);
@@ -37,8 +37,9 @@ impl Scorer {
         })
     }
 
-    /// Returns whether two records have similar names and different ID numbers with the same birthplace and birth date, as
-    /// twins do, where one number is disputed. 王雨欣, whose sister is 王雨馨, may well have given her own number.
+    /// Returns whether two records or persons may be twins such as 王雨欣 and 王雨馨. Their names must sound or look alike, and their
+    /// ID numbers must differ but encode the same birthplace and birth date. It applies only if one number is malformed or
+    /// untrusted, because that number may still be the twin's own.
     pub(super) fn may_be_twins_with_similar_names(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.number.filter(|field| score.levels[*field] == Some(DIFFERS)) else { return false };
         let are_of_twins = |left: &Value, right: &Value| match (left, right) {
@@ -51,8 +52,9 @@ impl Scorer {
             && one.each(field).any(|left| other.each(field).any(|right| are_of_twins(left, right)))
     }
 
-    /// Returns whether an ID number of `one` contradicts the birth date stated beside it, but encodes the same birth date as a
-    /// valid number of `other`. If the two were one person, it would be a second valid number, which no shared home outweighs.
+    /// Returns whether `one` has an ID number whose encoded birth date is far from their stated one, but equals the date in a
+    /// valid number of `other`. If the two were one person, that person would have two valid numbers. A shared home does not
+    /// outweigh that conflict.
     pub(super) fn is_misdated(&self, one: &impl HasFields, other: &impl HasFields) -> bool {
         let (Some(field), Some(date)) = (self.number, self.rules.of_kind(Kind::Date)) else { return false };
         one.each(field).any(|value| {
@@ -121,8 +123,10 @@ impl Scorer {
     }
 
     /// Returns whether two similarly named records may be different persons, because their birth dates differ and no ID number
-    /// supports a match. Namesakes do occur in a care home, or in a village with one phone. A difference within the same year
-    /// may be a typo if the house is the same.
+    /// supports a match. Namesakes do occur in a care home, or in a village with one phone.
+    ///
+    /// The dates must be at least two years apart, or in the same year with different houses. In the same house, a difference
+    /// within one year may be a typo.
     pub(super) fn may_be_namesakes(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.rules.of_kind(Kind::Date).filter(|_| self.level(score, Kind::Name).is_some()) else {
             return false;
@@ -135,10 +139,11 @@ impl Scorer {
         }
     }
 
-    /// Returns whether the birth dates are far apart and each appears in several records.
+    /// Returns whether the birth dates of two records or persons are far apart and a typo is unlikely. A typo is unlikely if
+    /// each side has a birth date in several records.
     ///
-    /// A single record may have a typo, unless the dates are a generation apart and both give the same number, valid or
-    /// malformed. That is how newborns are listed under their mothers' names and numbers.
+    /// It is also unlikely if the dates are a generation apart and both sides give the same ID number, valid or malformed. That
+    /// is how newborns are listed under their mothers' names and numbers.
     pub(super) fn have_different_birth_dates(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
         let Some(field) = self.rules.of_kind(Kind::Date).filter(|field| score.levels[*field] == Some(FAR)) else { return false };
         (one.times(field) > 1 && other.times(field) > 1)
@@ -159,8 +164,9 @@ impl Scorer {
             && self.level(score, Kind::Category) > Some(0)
     }
 
-    /// Returns the index of the birth date field if a mismatch in it is a typo to ignore, because name and ID number are
-    /// identical. Otherwise returns `None`. The holder's child would be a generation younger.
+    /// Returns the index of the birth date field if its mismatch should be ignored as a typo, otherwise `None`. The two sides
+    /// must have the same name and the same valid ID number. They must not be a generation apart (maybe the holder's child) or
+    /// also differ in sex (maybe a spouse).
     pub(in super::super) fn mistyped_birthday(
         &self,
         score: &Score,

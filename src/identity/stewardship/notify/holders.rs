@@ -67,8 +67,9 @@ impl KeyHolders {
         Ok(holders)
     }
 
-    /// Returns those of `subscriptions` that were sent the person key that this merge or split changes, with the events that
-    /// each was sent under either key. Also remembers that they now know both keys.
+    /// Returns the `subscriptions` to notify of a person merge or split: those that were sent the merge's retired key or the
+    /// split's original key. Each comes with the events that it was sent under either of the two keys. Also remembers in memory
+    /// that these receivers now know both keys.
     pub(super) fn receivers_to_notify(&mut self, event: &IdentityEvent, subscriptions: &[SubscriptionId]) -> Receivers {
         let mut receivers = self.by_key.get(old_key(event)).cloned().unwrap_or_default();
         receivers.retain(|name, _| subscriptions.iter().any(|existing| existing.as_str() == name));

@@ -18,11 +18,11 @@ use db::{Error, Store};
 use ledger::line;
 use model::event::SubscriptionId;
 
-/// Rebuilds lost notifications of person merges and splits. Returns the messages to `subscriptions`, by delivery ID, for the
-/// changes that were published under the event IDs `events` and are not superseded.
+/// Rebuilds lost notifications of person merges and splits for `subscriptions`, keyed by delivery ID. `events` are the event
+/// IDs under which the changes were published. A change that a later merge or split has superseded is skipped.
 ///
-/// A merge that was republished for a concurrently stored record is not included, because the queue entry that its IDs came
-/// from is not kept.
+/// A merge that was republished for a concurrently stored record cannot be rebuilt. Its IDs came from a queue entry that is not
+/// kept.
 ///
 /// # Errors
 /// The database failed, or an archive file about these persons cannot be read.
@@ -53,11 +53,11 @@ pub async fn lost_notifications(
     Ok(messages)
 }
 
-/// Returns whether a later merge or split in `all` retired or split one of the person keys of `change`. Changes with the same
-/// time supersede each other.
+/// Returns whether a later merge or split in `all` retired or split one of the two person keys of `change`. `revision` is the
+/// person index revision of `change`.
 ///
-/// A later time or a later index `revision` is enough, because a clock may be behind and a change from database format 1 has no
-/// revision.
+/// Another change counts as later if its time is equal or later, or its revision is higher. Either is enough, because a clock
+/// may be behind and changes from database format 1 have no revision.
 fn is_superseded(change: &IdentityEvent, revision: i64, all: &[RevisedEvent]) -> bool {
     let keys = [change.person_key.as_str(), change.other_key.as_str()];
     all.iter().any(|RevisedEvent { event: other, revision: other_revision }| {

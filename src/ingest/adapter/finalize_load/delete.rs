@@ -91,8 +91,9 @@ fn to_deletion(load: &EndedLoad, VanishedKey { tombstone, sequence, .. }: &Vanis
     }
 }
 
-/// Removes the known record keys whose deletion `events` are on the bus, and counts each deletion once for reconciliation, even
-/// if another process was first.
+/// Commits a batch of a full load's deletions after their `events` were published. In one transaction, it removes the `deleted`
+/// keys from the known record keys, saves the events in the outbox, and adds them to the reconciliation counts of `bookdate`. A
+/// deletion that another process already committed is not counted again.
 async fn commit_deletions(
     ingestor: &Ingestor,
     object: &str,

@@ -10,15 +10,18 @@ use sources::{
     repository::loads::{self, EndedLoad, LoadState},
 };
 
-/// Returns whether the `next` file may contain the records that the full load `load` lacks, judging by the file names. Whether
-/// it is a further part or a correction, it supersedes `load`.
+/// Returns whether the `next` file may be a further part or a correction of the full load (snapshot) `load`, judging by the
+/// file names. It may then contain the records that `load` lacks, and supersedes it. False if `load` arrived late or was
+/// already compared with the known keys.
 pub(super) fn continues_in(load: &EndedLoad, next: &Load) -> bool {
     load.state == LoadState::Ended && !load.is_late && next.full.is_some() && may_be_parts(&load.file, &next.file)
 }
 
-/// Counts the unreadable rows in the other files of a multi-file full load, any of which may be a record that seems to have
-/// vanished. For a late file, rejected rows count too, because their keys were not known yet. A file with no remaining key was
-/// replaced by a correction and is skipped.
+/// Counts the unreadable rows in the other files of a multi-file full load (snapshot). Any of them may be a record that seems
+/// to have been deleted.
+///
+/// For a file that arrived late, rejected rows count too, because their keys were not known yet. A file is skipped if no stored
+/// key refers to it any more, because a correction has replaced it.
 pub(super) async fn unread(ingestor: &Ingestor, load: &EndedLoad) -> Result<i64, Error> {
     let (store, load) = (&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str()));
     let mut unread = 0;

@@ -8,9 +8,11 @@ use sources::{
     repository::loads::{self, EndedLoad, LoadId},
 };
 
-/// Returns `load` with the unreadable rows and the strictest deletion limit of all source objects (such as tables) that share
-/// its record keys in a scan for deleted rows. Other loads are returned unchanged. Returns `None` until all those objects are
-/// read. If that never happens, the next scan supersedes the load.
+/// Combines `load` with the loads of the other source objects (such as tables) that share its record keys in the same scan for
+/// deleted rows. The result has the sum of their unreadable rows and the strictest deletion limit. A load outside such a scan
+/// is returned unchanged.
+///
+/// Returns `None` until all those objects are read. If that never happens, the next scan supersedes the load.
 pub(super) async fn combined_load(ingestor: &Ingestor, object: &str, load: &EndedLoad) -> Result<Option<EndedLoad>, Error> {
     let mut combined = load.clone();
     if load.sequence != i64::MAX {

@@ -105,10 +105,10 @@ fn count_occurrences(events: &[Event]) -> usize {
     events.iter().map(|event| &event.occurrence).collect::<std::collections::HashSet<_>>().len()
 }
 
-/// Returns whether another source object of this file adapter has the same `files` pattern as `object` and a common dataset,
-/// and so may produce the same occurrence ID (reconciliation's unit).
+/// Returns whether another source object of this file adapter has the same `files` pattern as `object` and writes a common
+/// dataset. Both may then produce the same occurrence ID, which reconciliation must count only once.
 ///
-/// An occurrence ID depends on the file content and the row, not on the object or sheet. Objects with their own `files`, such
+/// An occurrence ID depends on the file content and the row, not on the object or sheet. Objects with different `files`, such
 /// as a full file and its deltas, avoid the cost of storing every occurrence ID.
 pub(crate) fn has_overlapping_object(spec: &AdapterSpec, object: &str) -> bool {
     let Some(this) = spec.object(object).filter(|_| spec.kind == SourceKind::File) else { return false };
@@ -119,19 +119,20 @@ pub(crate) fn has_overlapping_object(spec: &AdapterSpec, object: &str) -> bool {
     spec.objects.iter().any(overlaps)
 }
 
-/// Stores the events' occurrence IDs, and returns how many had not yet been counted for reconciliation through another source
-/// object. They get no row-order sort key, because the order of the files decides which version is later.
+/// Stores the events' occurrence IDs, and returns how many are new. The rest were already counted for reconciliation through
+/// another source object. The IDs are stored with the current time instead of a row-order sort key, because the order of the
+/// files decides which version is later.
 pub(crate) async fn count_new_occurrences(tx: &mut Tx, events: &[Event]) -> Result<usize, Error> {
     let now = clock::millis();
     let records: Vec<(&Event, i64)> = events.iter().map(|event| (event, now)).collect();
     Ok(insert_new_occurrences(tx, &records).await?.len())
 }
 
-/// Stores each event's occurrence ID with its row-order sort key, and returns the IDs that reconciliation has not counted
-/// before. The sort keys are comparable with those of dead letters.
+/// Stores each event's occurrence ID, and returns the IDs that reconciliation has not counted before. Each `i64` is the event's
+/// sort key in row order, comparable with those of dead letters.
 ///
-/// The rows are kept permanently, like `arrival`. A page or push may repeat at any time, and counting it twice would show as a
-/// gap in reconciliation.
+/// The IDs are kept permanently, like the `arrival` table. An API page or a push may repeat at any time, and counting it twice
+/// would show as a gap in reconciliation.
 pub(crate) async fn insert_new_occurrences(tx: &mut Tx, records: &[(&Event, i64)]) -> Result<Vec<String>, Error> {
     let occurrences: Vec<_> = records.iter().map(|(event, order_key)| (&event.occurrence, *order_key)).collect();
     ledger::repository::arrival::insert_counted(tx, &occurrences).await

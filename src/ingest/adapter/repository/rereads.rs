@@ -74,9 +74,11 @@ pub(crate) async fn next(store: &Store, system: &str) -> Result<Option<RereadJob
     Ok(store.read(&sql, &[system.into()]).await?.first().map(job_from_row))
 }
 
-/// Restarts an open reread of a whole source object (table or file pattern) from the beginning, unless it redelivers records or
-/// scans for deletions. A new request would be deduplicated against it, and it may already be past the rows that the caller
-/// needs reread.
+/// Resets an open reread job for a whole source object (table or file pattern) to its beginning. Jobs that redeliver records or
+/// scan for deletions are left alone.
+///
+/// Requesting a new reread would not work: it would be dropped as a duplicate of the open job, which may already be past the
+/// needed rows.
 pub(crate) async fn rewind(store: &Store, system: &str, object: &str) -> Result<(), Error> {
     let sql = "UPDATE reread SET position = 'null' WHERE system = $1 AND object = $2 AND state = 'open' AND since = '' \
                AND deliver = 0 AND listing = 0";
@@ -217,8 +219,9 @@ pub(crate) struct ObjectState {
     pub deferred: String,
 }
 
-/// Stores which version of each record the reread `id` has published or deferred. `states` must have distinct record IDs. An
-/// empty content key keeps the published version that is already stored.
+/// Upserts, for each record in `states`, the version that the reread `id` has published and the version that it holds back
+/// until its end. The record IDs must be distinct. A state with an empty content key (content hash) leaves the stored published
+/// version unchanged. `read_at` is when the source file was first read.
 pub(crate) async fn save_versions(tx: &mut Tx, id: &str, states: Vec<(&str, ObjectState)>, read_at: i64) -> Result<(), Error> {
     let sql = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt, read_at) \
                    SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4, CAST($4 AS BIGINT) FROM {rows} WHERE true \
@@ -306,8 +309,9 @@ pub(crate) enum RecordTrace {
     Rejected { partition: String },
 }
 
-/// Returns what the hub already knows about reread records, in one round trip: their arrivals, the routers' latest versions,
-/// the versions handled by the reread `id`, and the partitions with dead letters from routing.
+/// Returns what the hub already knows about the `records` of the reread `id`, in one query. For each record, that is whether it
+/// has arrived before, its latest version in the routers, the version that this reread published or deferred, and whether its
+/// partition has dead letters from routing.
 pub(crate) async fn record_traces(store: &Store, id: &str, records: &[RecordIds<'_>]) -> Result<Vec<RecordTrace>, Error> {
     let ids: Value = records.iter().map(|ids| json!([ids.first_occurrence, ids.occurrence, ids.object, ids.partition])).collect();
     let zero = "CAST(0 AS BIGINT)";

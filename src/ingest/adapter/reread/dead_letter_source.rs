@@ -58,8 +58,8 @@ impl Source for DeadLetterSource {
         Ok(batch)
     }
 
-    /// Always returns the start position, whatever time is requested, because the query itself filters dead letters by creation
-    /// time.
+    /// Returns the position from which to reread dead letters since a given time. It is always the beginning, because the query
+    /// itself filters dead letters by creation time.
     fn since(&self, _: &str, _: &Position) -> Option<Position> {
         Some(Position::default())
     }

@@ -23,9 +23,11 @@ pub struct MissedUpdates {
 }
 
 impl MissedUpdates {
-    /// Checks the next scanned record, in source order, for an update that polling missed. Returns it if it is newer than the
-    /// hub's version but its row's `watermark` is before `reached`, where polls no longer look. It was then committed late or
-    /// stamped by a clock that was set back.
+    /// Checks a scanned record for an update that polling missed. Call it in source order. Returns the record as missing if it
+    /// is newer than the hub's version, although polling has advanced to `reached`, past the row's change time `watermark`. The
+    /// row was then committed late, or stamped by a clock that was set back.
+    ///
+    /// It also tracks rows that reverted to an earlier state.
     pub fn check(&mut self, spec: &AdapterSpec, item: &Item, row: &Row, watermark: i64, reached: i64) -> Option<Missing> {
         let object = FxBuildHasher.hash_one(item.object.as_str());
         let is_in_order = watermark.div_euclid(1000) == item.event.sequence.div_euclid(1000);
@@ -44,8 +46,8 @@ impl MissedUpdates {
             .then(|| Missing { id: item.first.as_str().to_owned(), object: String::new() })
     }
 
-    /// At the end of a table scan, counts the records whose source row has reverted to an earlier time than the hub's version,
-    /// or to an earlier state with the same time.
+    /// Returns how many scanned records have reverted at the source: the row now has an earlier time than the hub's version, or
+    /// an earlier state with the same time. Call it at the end of a table scan.
     pub fn reverted_count(&self) -> u64 {
         self.unmatched.len() as u64
     }

@@ -133,8 +133,9 @@ impl PriorState {
         Ok(prior)
     }
 
-    /// Marks records as arrived if their dead letters were replayed and failed again, even if they were then discarded. This is
-    /// needed because a replay removes a record's first occurrence from the `arrival` table.
+    /// Marks a record in `lookups` as having reached the hub if its dead letter was replayed and failed again, even if it was
+    /// then discarded. Otherwise the record would seem to be missing, because a replay removes its first occurrence from the
+    /// `arrival` table.
     async fn load_failed_replays(&mut self, store: &Store, lookups: &[RecordLookup<'_>]) -> Result<(), Error> {
         let not_arrived: Vec<&str> =
             lookups.iter().filter(|lookup| !self.has_arrived(lookup.first)).map(|lookup| lookup.event.id.as_str()).collect();
@@ -156,14 +157,16 @@ impl PriorState {
             .filter(|last| last.sequence == lookup.event.sequence && !last.is_repeated_by(lookup.event))
     }
 
-    /// Whether the record is a bank answer dated before the latest version. The router may still order it after that version.
+    /// Returns whether the record is a bank's response to a payment and is dated before that payment's latest stored version.
+    /// The router may still order it after that version.
     fn is_early_answer(&self, lookup: &RecordLookup<'_>) -> bool {
         lookup.event.is_bank_answer()
             && self.latest_version(lookup.object).is_some_and(|last| last.sequence > lookup.event.sequence)
     }
 
-    /// Treats this reread's deferred versions as already published if their files were first read after `read_at` (Unix
-    /// milliseconds). Source objects are reread one at a time, and rows of an earlier file must not override those versions.
+    /// Keeps the rows of a file first read at `read_at` (Unix milliseconds) from overriding versions in later files. If this
+    /// reread has held back a version from a later file, that version is treated as already published. This is needed because
+    /// source objects are reread one at a time, not in file order.
     pub fn apply_later_deferred(&mut self, read_at: i64) {
         for (object, at) in self.deferred.iter().filter(|(_, at)| **at > read_at) {
             if let Some(version) = self.versions.get_mut(object) {
@@ -172,8 +175,9 @@ impl PriorState {
         }
     }
 
-    /// Loads when each record's latest version arrived, from the `received` ledger entries in `entries` and the order keys that
-    /// the routers stored. `objects` maps event ids to record ids.
+    /// Loads when each record's latest version arrived at the hub, and its sort key in row order. The times come from
+    /// `entries`, the audit log's `received` entries. A version without a stored sort key uses its arrival time instead.
+    /// `objects` maps event ids to record ids.
     async fn load_arrival_times(
         &mut self,
         store: &Store,
@@ -202,8 +206,9 @@ impl PriorState {
         Ok(())
     }
 
-    /// Whether the latest version of the record with id `object` arrived after `order_key` (nanoseconds since 1970) and not
-    /// from this reread. Decides between that version and a dead-lettered row with the same sequence.
+    /// Returns whether the latest version of the record with id `object` arrived after `order_key` (nanoseconds since 1970). A
+    /// version from this reread gives `false`. This breaks the tie between that version and a dead-lettered row with the same
+    /// sequence (version number).
     pub fn arrived_after(&self, object: &str, order_key: i64) -> bool {
         self.latest_version(object).is_some_and(|last| !last.from_reread)
             && self.order_keys.get(object).is_some_and(|last| *last > order_key)
@@ -269,8 +274,9 @@ impl PriorState {
         self.arrived.contains(occurrence)
     }
 
-    /// Returns the book date (reconciliation day) of an occurrence that a receiver already has but no router has committed, or
-    /// `None` for any other occurrence. After a database restore, no router will commit it.
+    /// Returns the reconciliation day of a half-routed record: one that a receiver already has, but whose routing was never
+    /// committed. `occurrence` is the id of the record's arrival. Returns `None` for any other record. After a database
+    /// restore, no router will commit it.
     pub fn half_routed(&self, occurrence: &str) -> Option<&String> {
         self.early.get(occurrence)
     }

@@ -287,8 +287,9 @@ impl Reader {
         }
     }
 
-    /// Collects in `parts.batch_keys` the row keys to store for detecting deleted rows. A full load stores every row's key.
-    /// Other loads store only the keys of rejected rows and of published records that are or repeat the latest version.
+    /// Collects in `parts.batch_keys` the row keys to store for detecting deleted rows. For a full load (complete snapshot),
+    /// that is every row's key. Otherwise it is the keys of rejected rows, of rows with a record to publish as the latest
+    /// version, and of published records that repeat the latest version.
     fn record_keys(&self, batch: &Batch, parts: &mut ClassifiedBatch, outputs: &[Vec<mapping::Mapped>]) {
         let rejected: FxHashMap<usize, _> = parts.rejected.iter().map(|(row, faults)| (*row, faults)).collect();
         let full = batch.load.as_ref().is_some_and(|load| load.full.is_some());

@@ -114,7 +114,8 @@ impl Rereader {
         self.active.iter_mut().flat_map(|reading| &mut reading.sources).for_each(|part| part.release_memory());
     }
 
-    /// Whether the system has quarantined files, which a reread requeues for normal polling.
+    /// Returns whether the system is a file source with files in its quarantine folder. A reread moves such files back for
+    /// normal polling.
     pub fn has_quarantined_files(&self, spec: &AdapterSpec) -> bool {
         let quarantine = self.context.inbox.join(spec.slug.as_str()).join(QUARANTINE);
         spec.kind == SourceKind::File && std::fs::read_dir(quarantine).is_ok_and(|mut files| files.next().is_some())

@@ -75,8 +75,9 @@ impl BatchProcessor {
         result.map(|()| true)
     }
 
-    /// Adds published records to the daily reconciliation counts in a transaction of their own, because a stopped reread will
-    /// not process them again. Each `i64` is the record's order key.
+    /// Adds the published records `sent` to the daily reconciliation counts, in a separate transaction. They must be counted
+    /// even if the reread was stopped, because it will not process them again. Each `i64` is the record's sort key in row
+    /// order.
     async fn count_separately(&self, sent: &[(&Event, i64)]) -> Result<(), Error> {
         let (mut tx, mut days) = (self.reader.store.begin().await?, DailyCounts::new());
         count(&mut tx, sent, &mut days).await?;
@@ -86,9 +87,11 @@ impl BatchProcessor {
         tx.commit().await
     }
 
-    /// Republishes the deletions of full loads that no router has counted. This runs before any row that they would undo, but
-    /// after a deletion scan, which shows which keys have returned. Reconciliation already includes these deletions. Returns
-    /// `false` if cancelled before all were published.
+    /// Republishes the deletion events that full loads (snapshots) left in the outbox and that no router has counted.
+    /// Reconciliation already includes them. Returns `false` if cancelled before all were published.
+    ///
+    /// An ordinary reread calls this first, before any row that the deletions would undo. A scan for deleted rows calls it
+    /// last, once it knows which keys have returned.
     async fn republish_deletions(&self, job: &RereadJob) -> Result<bool, Error> {
         tombstone_outbox::sweep(&self.reader.store, &job.system).await?;
         let mut after = String::new();
@@ -122,7 +125,9 @@ impl BatchProcessor {
         result
     }
 
-    /// Marks the latest version of unchanged records that must be redelivered, so that the router treats the repeat as a change.
+    /// Makes the router deliver unchanged records again, if `job` asks for redelivery. It appends a marker to the stored
+    /// content hash of each record about to be published, so that the router sees the repeat as a change and not as a
+    /// duplicate.
     async fn mark_for_redelivery(&self, job: &RereadJob, parts: &ClassifiedBatch) -> Result<(), Error> {
         let outgoing = parts.items.iter().filter(|item| job.deliver && item.action == RereadAction::Publish);
         let latest: Vec<(&str, String)> = outgoing.map(|item| (item.object.as_str(), item.event.content_key())).collect();

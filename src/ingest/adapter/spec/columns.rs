@@ -28,7 +28,8 @@ impl ObjectSpec {
     /// Returns the columns that the mapping script reads from a database table and its child tables. Empty for other kinds of
     /// source.
     ///
-    /// A table has one layout at a time. There `.A || .B` replaces a NULL, so both columns are required.
+    /// For `.A || .B`, both columns are required. A table has only one layout at a time, so the fallback handles a NULL and not
+    /// a missing column.
     pub(crate) fn required_of_table(&self) -> BTreeSet<Column> {
         if !self.options.contains_key("table") {
             return BTreeSet::new();
@@ -62,8 +63,9 @@ impl ObjectSpec {
     }
 }
 
-/// Marks a column as optional for a source object if only other objects with the same mapping script list it in `columns`. Such
-/// objects declare different layouts, like a full file and its deltas.
+/// Sets `columns_of_others` on each source object that lists its `columns`. It holds the columns listed only by other objects
+/// with the same mapping script, and these are optional for this object. For example, a full file and its deltas may share a
+/// script but have different layouts.
 pub(super) fn compare_layouts(objects: &mut [ObjectSpec]) {
     let layouts: Vec<_> = objects.iter().filter_map(|object| Some((object.program.clone(), object.listed_columns()?))).collect();
     for object in objects {

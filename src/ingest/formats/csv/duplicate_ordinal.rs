@@ -27,8 +27,9 @@ impl DuplicateCounter {
         Self { columns, counts: BTreeMap::new(), ordinals: BTreeMap::new() }
     }
 
-    /// Counts a row and returns its metadata. The `twin` member is the number of earlier distinct rows with the same values in
-    /// the configured columns, and is omitted if 0.
+    /// Numbers CSV rows that have the same values in the configured columns, and returns this row's number as metadata:
+    /// `{"twin": n}`, where `n` counts the earlier distinct rows with those values. The metadata is empty for the first such
+    /// row, or if no columns are configured.
     pub fn metadata(&mut self, data: &RowData) -> RowMetadata {
         let ordinal = if self.columns.is_empty() { 0 } else { self.ordinal_of(data) };
         if ordinal == 0 { empty_metadata() } else { json!({ "twin": ordinal }).into() }

@@ -89,8 +89,9 @@ impl<'a> Records<'a> {
         self.join_quoted_lines(first).map(Some)
     }
 
-    /// Returns whether a line has only empty fields, as spreadsheets write them. Quoted empty fields do not count as empty if
-    /// there is a trailer, because the sender has counted those rows.
+    /// Returns whether a CSV line has only empty fields, such as the `,,,` that spreadsheets write. A quoted empty field (`""`)
+    /// counts as empty only in plain CSV without a trailer line. With a trailer, the sender has included such rows in its row
+    /// count.
     fn is_empty_row(&self, line: &[u8]) -> bool {
         let is_blank = |byte: &u8| *byte == self.delimiter || *byte == b' ';
         if !line.iter().all(|byte| is_blank(byte) || *byte == b'"') {
@@ -133,7 +134,9 @@ impl<'a> Records<'a> {
         Ok(Record { open_quote: true, ..single_line_record(first) })
     }
 
-    /// Returns whether a line is a complete record on its own whose first quote is inside a value and does not close a field.
+    /// Returns whether a CSV line is a separate record, and not the continuation of a multi-line quoted field. It must have the
+    /// expected number of fields and contain a quote. Its first quote must be followed by ordinary text, so that it cannot be a
+    /// closing quote.
     fn is_record_with_quote(&self, line: &[u8]) -> bool {
         let next_byte = memchr::memchr(b'"', line).and_then(|at| line.get(at + 1));
         next_byte.is_some_and(|byte| ![b'"', b' ', self.delimiter].contains(byte)) && self.width_of(line) == self.width

@@ -37,8 +37,8 @@ pub struct RepeatedHeaderDetector {
 }
 
 impl RepeatedHeaderDetector {
-    /// Creates the detector. `header` is empty for a file without a header. If the adapter lists no `columns`, all names of
-    /// the header are required.
+    /// Creates the detector for header lines that repeat later in a CSV file. A line counts as a header if it has all of the
+    /// adapter's `columns` or, if none are listed, all names in `header`. `header` is empty for a file without one.
     pub fn new(header: &[String], columns: &[String], records: &Records) -> Self {
         let names = if columns.is_empty() || header.is_empty() { header } else { columns };
         let names = || names.iter().map(String::as_str).filter(|name| !name.is_empty());

@@ -28,7 +28,8 @@ pub struct RowProfile {
 }
 
 impl RowProfile {
-    /// Builds the profile from the first rows after the header.
+    /// Reads up to `SAMPLE_ROWS` CSV rows after the header and learns what a normal row looks like: its usual number of fields,
+    /// and which columns contain digits. The profile is used to detect broken rows.
     ///
     /// # Errors
     /// The file cannot be read.
@@ -79,8 +80,9 @@ impl RowProfile {
         self.usual_width >= width
     }
 
-    /// Returns whether an extra or missing delimiter has shifted the fields of a row. This is the case if two or more fields
-    /// have a class never seen in their column, and all fields from the first of them match the neighbouring column.
+    /// Returns whether an extra or missing delimiter has shifted the fields of a CSV row. `width` is the header's field count.
+    /// Values are classed by whether they contain a digit. The row is shifted if two or more values have a class never seen in
+    /// their column, and all values from the first of them fit the neighbouring column.
     pub fn has_shifted_fields(&self, fields: &PackedStrings, width: usize) -> bool {
         let step = match fields.len() {
             count if count > self.usual_width => -1,
@@ -95,8 +97,8 @@ impl RowProfile {
             && rest.iter().all(|(at, class)| seen_classes(at.checked_add_signed(step)) & class != 0)
     }
 
-    /// Returns whether the fields beyond `width`, the header's count, are all empty and were not pushed there by a thousands
-    /// separator in an amount.
+    /// Returns whether a CSV row's surplus fields, beyond the header's count `width`, can safely be ignored. They must all be
+    /// empty. The row must also not look as if an unquoted amount such as 1,200.00 was split in two and pushed them there.
     pub fn has_empty_end(&self, fields: &PackedStrings, width: usize) -> bool {
         let empty = |text: Option<&str>| text.is_some_and(|text| text.trim().is_empty());
         fields.iter().skip(width).all(empty)

@@ -38,8 +38,8 @@ pub fn adds_a_relative(long: &[char], short: &[char]) -> bool {
     is_one(long.strip_prefix(short), LATIN_SUFFIXES) || is_one(long.strip_suffix(short), LATIN_PREFIXES)
 }
 
-/// Returns whether the suffix after a name suggests another person, as in 王丽监护人 or 王丽华宝, instead of continuing the name or
-/// describing its bearer. 王丽宝 is a name.
+/// Returns whether `rest`, the text after `name`, suggests that the record is about someone other than the named person. True
+/// for 王丽监护人 (her guardian) and 王丽华宝 (her baby). False if `rest` describes the named person or continues the name, as in 王丽宝.
 pub fn hints_at_another(name: &[char], rest: &[char]) -> bool {
     match rest {
         [last] => {

@@ -87,8 +87,8 @@ impl OrdinalMark {
         self.stem == UNREAD
     }
 
-    /// Returns whether a hospital could have added this mark (such as A or 甲) to `name` to number that person's twin babies.
-    /// Compared with 曾士琛, the C in 曾士C is an initial.
+    /// Returns whether this mark is one that hospitals use to number twin babies (such as A or 甲), and was appended to exactly
+    /// `name`, the mother's name. For example, the C in 曾士C gives `false` for the `name` 曾士琛, where it is an initial.
     pub fn may_count_twins_of(self, name: &[char]) -> bool {
         self.is_ward_mark && self.stem == Self::of(name, 0).stem
     }

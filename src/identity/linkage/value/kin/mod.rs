@@ -46,8 +46,8 @@ pub(super) fn read(mut chars: Vec<char>) -> (Vec<char>, Kinship) {
     counted.unwrap_or_else(|| without_order(chars))
 }
 
-/// Splits a name into the named person and the relative whom the record is about. Unlike [`read`], it does not handle a birth
-/// order mark that is separate from the kinship term.
+/// Splits a name such as 王丽之子 into the named person (王丽) and the relation of the record's subject to them (son). A plain name
+/// gives `Kinship::OWN`. Unlike [`read`], it does not handle a birth order mark that is separate from the kinship term.
 fn without_order(mut chars: Vec<char>) -> (Vec<char>, Kinship) {
     while let Some(start) = chars.iter().position(|c| *c == '(') {
         let inside = chars[start + 1..].split(|c| *c == ')').next().unwrap_or_default();

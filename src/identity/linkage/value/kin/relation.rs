@@ -100,8 +100,11 @@ impl Kinship {
         self == Self::OWN
     }
 
-    /// Resolves an ambiguous kinship term using `sex`, the sex code in the ID number (`"1"` male, `"2"` female). `王丽(女)` with a
-    /// woman's number is that woman, and `李国强(女)` with a man's number is his daughter.
+    /// Decides whether an ambiguous term such as (女) describes the named person or a relative. `sex` is the code in the ID
+    /// number (`"1"` male, `"2"` female).
+    ///
+    /// `李国强(女)` with a man's number means his daughter. With a woman's number, or none, the result is `Kinship::OWN`.
+    /// Unambiguous relations are returned unchanged.
     pub fn resolve_by_sex(self, sex: Option<&str>) -> Self {
         match (self.0 & WOMAN != 0, sex) {
             _ if self.0 & SEX == 0 => self,
@@ -225,10 +228,11 @@ pub(super) fn unlisted_relation(word: &[char]) -> Kinship {
     Kinship(0x80 | hash(word) as u16 & 0x7f)
 }
 
-/// Parses unlisted terms for uncles, aunts and in-laws, such as 二叔, 小姑子 and 孙媳.
+/// Parses a term for an uncle, aunt or in-law that is not in the built-in list, such as 二叔, 小姑子 or 孙媳. Returns `None` for any
+/// other word.
 ///
-/// Household lists put such terms in brackets to describe the named member. So only an ID number of the opposite sex shows
-/// that someone else is meant.
+/// Household lists put such terms in brackets to describe the named member. So the relation means someone else only if the ID
+/// number is of the opposite sex.
 pub(super) fn distant(word: &[char]) -> Option<Kinship> {
     let sex = match word {
         [.., '叔' | '伯' | '舅' | '婿'] | [.., '叔' | '伯' | '舅', '子'] => SEX,

@@ -106,8 +106,9 @@ impl Name {
         Self { chars, sounds, term, sorted, former: 0, ends, kin: Kinship::OWN, marks: Box::default(), sex: None, latin: false }
     }
 
-    /// Sets how the person whom the record is about is related to the named person. A relative's name gets different hashes,
-    /// unless the relation still depends on the sex in the ID number.
+    /// Returns the name with `kin` as the relation of the record's subject to the named person. For a relative, it also changes
+    /// the name's hashes, so that 王丽之子 does not get those of 王丽. An ambiguous relation such as (女), which depends on the ID
+    /// number's sex, keeps the hashes.
     fn with_relation(mut self, kin: Kinship) -> Self {
         self.kin = kin;
         if !kin.is_own() && kin.resolve_by_sex(None) == kin {
@@ -122,11 +123,11 @@ impl Name {
         self.sorted = if self.sorted == 0 { 0 } else { join(self.sorted, hash(&self.kin)) };
     }
 
-    /// Uses the sex in the ID number to decide whether a name such as 李国强(女) means the named person or a relative, and marks
-    /// the number as borrowed if it is not the subject's.
+    /// Decides from the sex in the ID number whether a name such as 李国强(女) means the named person or a relative, and updates
+    /// the name.
     ///
-    /// A relative is usually registered with the named person's number. The exceptions are a birth certificate number, and a
-    /// number whose sex fits the described wife or husband.
+    /// For a relative, it marks `number` as borrowed, because relatives are usually registered with the named person's number.
+    /// The exceptions are a birth certificate number, and a number whose sex fits the described wife or husband.
     pub fn resolve_relation(&mut self, number: &mut Number) {
         let sex = number.sex();
         self.set_relation(self.kin.resolve_by_sex(sex));
@@ -230,10 +231,10 @@ impl Name {
         self.ends != 0
     }
 
-    /// Returns this name without its unreadable character, if `other` has a middle dot (·) at that position. Otherwise returns
-    /// `None`. GBK lacks most forms of the dot.
+    /// Repairs a name whose middle dot (·) became an unreadable character, because GBK lacks most forms of the dot. Returns the
+    /// name without that character if `other` has a dot at that position, otherwise `None`.
     ///
-    /// Directly after a surname the character is a mask instead: 张*强 is not 张·强.
+    /// Directly after a one-character surname, the character is a mask instead: 张*强 is not 张·强.
     pub fn without_lost_dot(&self, other: &Self) -> Option<Self> {
         let at = self.sounds.iter().position(|sound| *sound == UNREAD).filter(|at| *at > 1)?;
         (self.chars.len() == other.chars.len() + 1 && other.ends_after(at) && !self.has_parts()).then(|| {

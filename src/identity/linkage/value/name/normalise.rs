@@ -55,8 +55,8 @@ pub(super) fn unbracketed(mut folded: Vec<char>) -> Vec<char> {
     folded
 }
 
-/// Returns whether the characters can start a real name. After 儿子, 无名 or 王氏, bracketed text is a remark and not a missing
-/// character.
+/// Returns whether the characters can be the start of a real name. False for a kinship term (儿子), a placeholder (无名) or a name
+/// with a title (王氏). Bracketed text after those is a remark, and not the pinyin of a missing character.
 fn is_name(chars: &[char]) -> bool {
     let text: String = chars.iter().collect();
     !is_relation(&text) && nameless(&text).is_none() && without_title(chars).len() == chars.len()

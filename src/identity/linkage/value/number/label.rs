@@ -42,11 +42,11 @@ impl Number {
             .any(|word| OTHERS.split_ascii_whitespace().any(|other| word.contains(other)) || is_relative(word))
     }
 
-    /// For an ID number labelled as someone else's, returns a copy that can only count against a match. Returns `None` unless
-    /// the number is valid and encodes the `stated` birth date.
+    /// Returns a copy of an ID number that the source labelled as someone else's, marked so that it can only count against a
+    /// match. Returns `None` unless the number is valid and encodes `stated`, the record's birth date.
     ///
-    /// The record is then the mother's own, or software copied the date. The number still counts against a namesake with
-    /// another number of that date.
+    /// An equal date means that the record is about the number's owner after all, or that software copied the date. The number
+    /// then still rules out a namesake with another number of that birth date.
     pub fn disowned(&self, stated: Option<PartialDate>) -> Option<Self> {
         let born = stated?.date()?;
         (self.birth == Some(born) && self.class.is_evidence()).then(|| Self { form: BORROWED, class: Class::Odd, ..self.clone() })

@@ -177,9 +177,9 @@ impl Number {
     }
 }
 
-/// Returns whether an ID number's last four digits are a placeholder such as 1234 or 8888, which would otherwise look like a
-/// twin's number. `after_county` is the number without its county code. False with the date 1900-01-01, where nothing is known
-/// at all.
+/// Returns whether an ID number ends in 1234 or four equal digits. Such a placeholder would otherwise look like a twin's
+/// number. `after_county` is the number without its county code. Returns `false` if the birth date is 1900-01-01, because then
+/// the date is a placeholder too.
 fn is_made_up(after_county: &[u8]) -> bool {
     let (born, ending) = after_county.split_at(8);
     (ending == b"1234" || ending.iter().all(|digit| *digit == ending[0])) && born != b"19000101"

@@ -52,8 +52,9 @@ impl Rejected {
         Ok(rejected)
     }
 
-    /// Returns the book date (reconciliation day) of the first router-rejected version of the record `object` that `event`
-    /// replaces, or `None`. An event replaces other occurrences with the same or a lower sequence.
+    /// Returns the reconciliation day of the first version of the record `object` that the router rejected and that `event`
+    /// replaces. Returns `None` if there is none. `event` replaces any other arrival of the record with the same or a lower
+    /// sequence (version number).
     pub fn first_bookdate_before(&self, object: &str, event: &Event) -> Option<&String> {
         self.0.get(object)?.iter().find(|record| record.is_before(event)).map(|record| &record.bookdate)
     }

@@ -33,9 +33,12 @@ impl PriorState {
         Ok(ties.into_iter().filter_map(|(index, object)| Some((index, EventId::from(events.get(object)?.as_str())))).collect())
     }
 
-    /// Loads the arrival times of the latest versions in `ties` that another source row produced. Versions from the reread row
-    /// itself are skipped: after a mapping fix nearly every row has one, with a ledger entry for each full load that repeated
-    /// it. The ledger archive is not queried: it would be unpacked for every batch, and may be unavailable.
+    /// Loads when the stored versions in `ties` arrived. A tie is a stored version with the same sequence as a reread row but
+    /// different content.
+    ///
+    /// Versions that the reread row itself produced are skipped. After a mapping fix nearly every row has one, with a ledger
+    /// entry for each full load that repeated it. The ledger archive is not queried, because it would be unpacked for every
+    /// batch and may be unavailable.
     pub async fn load_tie_times(&mut self, store: &Store, ties: Vec<TiedVersion>) -> Result<(), Error> {
         if ties.is_empty() {
             return Ok(());

@@ -5,8 +5,11 @@ use rustc_hash::FxHashSet;
 use crate::reread::{classified::Item, prior_state::PriorState};
 use db::{Error, Store};
 
-/// Returns the ids of payments whose bank answer in `items` is dated before their only stored version, the payment line. If an
-/// answer already is the latest version, its event gets the sequence that the router assigned.
+/// Returns the ids of payments that still await the bank's response, although `items` has a response dated before the stored
+/// payment.
+///
+/// It also updates `items`: a response that already is the stored latest version gets the sequence (version number) that the
+/// router assigned to it.
 pub(super) async fn awaiting_answer(store: &Store, items: &mut [Item], prior: &PriorState) -> Result<FxHashSet<String>, Error> {
     let mut early = Vec::new();
     for Item { event, object, .. } in items.iter_mut().filter(|item| item.event.is_bank_answer()) {

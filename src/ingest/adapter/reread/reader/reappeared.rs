@@ -42,7 +42,8 @@ impl Reader {
         })
     }
 
-    /// Returns the key store ids of the records in `items` that are older than their stored latest version.
+    /// Finds the records in `items` that are older than their stored latest version, and returns the ids under which their keys
+    /// are stored for detecting deletions. Each id is a keyed hash of the record's dataset and key.
     fn superseded_keys(&self, items: &[Item], outputs: &[Vec<Mapped>], prior: &PriorState) -> Vec<String> {
         let older = items
             .iter()
@@ -50,12 +51,12 @@ impl Reader {
         older.map(|item| key_store::key_id(&self.hash, &outputs[item.row][item.output])).collect()
     }
 
-    /// Restores a row that one full load deleted and a later one contains again. The row still has its old time, so its event
-    /// is sequenced directly after the deletion. This is skipped if another source object feeds the same dataset, because the
-    /// deletion may come from there.
+    /// Restores a record that one full load (snapshot) deleted and a later one contains again. The row still has its old time,
+    /// so `item` gets a sequence (version number) directly after the deletion. Does nothing if another source object feeds the
+    /// same dataset, because the deletion may come from there.
     ///
-    /// The latest version then has a time assigned by the hub, so later changes are sequenced the same way, using the source's
-    /// times in `source_times`.
+    /// Later changes to such a record are raised above its latest version in the same way, if `history.source_times` shows that
+    /// the row is the source's newest.
     pub(super) fn restore_reappeared(
         &self,
         item: &mut Item,

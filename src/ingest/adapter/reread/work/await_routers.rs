@@ -23,8 +23,9 @@ const REPORT_EXPIRY_MS: i64 = 60_000;
 const AGE_TOLERANCE_MS: i64 = 10_000;
 
 impl BatchProcessor {
-    /// Maps and classifies a reread batch, waiting until the routers have processed the records from its file's first read.
-    /// Returns `None` if cancelled while waiting, and an error after `MAX_CHECKS` checks.
+    /// Maps and classifies a reread batch. If records from the original read of its file may still be queued for a router, it
+    /// waits and classifies again, unless every record is skipped anyway. Returns `None` if cancelled while waiting, and an
+    /// error after `MAX_CHECKS` attempts.
     pub(super) async fn read_after_routers(&mut self, batch: &Batch) -> Result<Option<ClassifiedBatch>, Error> {
         for _ in 0..MAX_CHECKS {
             let read_at = batch.first_read.map(|first| first.at);
