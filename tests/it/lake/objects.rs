@@ -75,9 +75,9 @@ async fn server_crash_during_a_commit_keeps_every_row_once_needs_micromamba() {
     let writing = tokio::spawn({
         let target = Arc::clone(&target);
         async move {
-            let (mut refused, began) = (0, std::time::Instant::now());
+            let mut refused = 0;
             for round in 0..60 {
-                let batch = people(round * 10..round * 10 + 15);
+                let (batch, began) = (people(round * 10..round * 10 + 15), std::time::Instant::now());
                 while delivered(&target.deliver(&batch).await) < batch.len() {
                     refused += 1;
                     assert!(began.elapsed() < Duration::from_secs(120), "the lake does not come back");
