@@ -111,7 +111,7 @@ stress/failover: ## Kill and partition broker nodes and fail over the database, 
 stress/rolling: ## Replace every role 10 times under load (CIVILHUB_ROLLS)
 	CIVILHUB_ROLLS=$${CIVILHUB_ROLLS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::rolling::
 
-stress/upgrade: ## Build an earlier commit and upgrade it role by role under load
+stress/upgrade: ## Build an earlier commit, stop it with records in flight, and upgrade
 	scripts/stress/upgrade.sh
 
 stress/soak: ## Run for an hour at half speed and watch for leaks (CIVILHUB_SOAK_MINUTES)
