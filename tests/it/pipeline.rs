@@ -252,9 +252,11 @@ impl TestPipeline {
         self.spawn_router(&mut tasks, &cancel, self.bus.clone());
         self.spawn_lanes(&mut tasks, &cancel);
         let underway = "SELECT COUNT(*) FROM dead WHERE state IN ('replaying', 'underway')";
+        let is_replaying = async || self.store.read(underway, &[]).await.unwrap()[0].int(0) > 0;
+        let queues = [Self::records(), self.deliveries()].concat();
+        // Check the replays again after the queues, because the batch that empties a queue may release a dead letter.
         eventually(TIMEOUT, "everything is settled", async || {
-            let dead_letters = self.store.read(underway, &[]).await.unwrap()[0].int(0);
-            dead_letters == 0 && self.waiting(&[Self::records(), self.deliveries()].concat()).await == 0
+            !is_replaying().await && self.waiting(&queues).await == 0 && !is_replaying().await
         })
         .await;
         cancel.cancel();
