@@ -7,7 +7,7 @@ use std::{
 
 use futures_util::future::BoxFuture;
 use rustc_hash::FxHashSet;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio_util::sync::CancellationToken;
 
 pub use super::evaluate::Findings;
@@ -62,10 +62,15 @@ impl RuleEngine {
     }
 
     /// Runs the supervision rules on changed records, batch by batch, until `cancel` fires. A failed batch is logged and
-    /// retried.
-    pub fn run(self: Arc<Self>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    /// retried. `owned` holds the numbers of the shards that this process leases. Its last value stays in force if the sender
+    /// is dropped.
+    pub fn run(self: Arc<Self>, owned: watch::Receiver<Vec<u16>>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             while !cancel.is_cancelled() {
+                if owned.borrow().is_empty() {
+                    clock::pause(PAUSE, &cancel).await;
+                    continue;
+                }
                 let pause = self.run_batch().await.unwrap_or_else(|error| {
                     tracing::warn!(%error, "supervision batch failed, retrying");
                     record::upkeep_failed("supervision");
