@@ -111,7 +111,8 @@ pub async fn run(hub: &Arc<Hub>, scenario: SkewScenario, rows: u64) -> Result<Me
     let engine = RuleEngine::new(hub.store.clone(), hub.keys.clone(), rules);
     let meter = Meter::start();
     let pipeline = start_with(hub, scenario.object(), Box::new(Rows { count: rows, row: move |n| scenario.row(n) }), None)?;
-    let supervision = tokio::spawn(Arc::new(engine).run(cancel.clone()));
+    let (_, owned) = tokio::sync::watch::channel((0..supervision::SHARDS).collect());
+    let supervision = tokio::spawn(Arc::new(engine).run(owned, cancel.clone()));
     let outcome = loop {
         tokio::time::sleep(Duration::from_millis(10)).await;
         if let Some(fault) = dead_letter_error(hub).await {

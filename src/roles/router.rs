@@ -41,7 +41,8 @@ impl RunningHub {
             Ok(rules) => {
                 let engine = Arc::new(supervision::engine::RuleEngine::new(hub.store.clone(), hub.keys.clone(), rules));
                 self.engine = Some(Arc::clone(&engine));
-                self.spawn_loop_on(&bulk, move |_, cancel| Arc::clone(&engine).run(cancel));
+                let (_, owned) = tokio::sync::watch::channel((0..supervision::SHARDS).collect());
+                self.spawn_loop_on(&bulk, move |_, cancel| Arc::clone(&engine).run(owned.clone(), cancel));
             }
             // Keep routing without supervision. Unevaluated facts wait in the database.
             Err(faults) => tracing::error!(error = %Faults(faults), "supervision is disabled: the rules are invalid"),

@@ -54,11 +54,19 @@ pub struct RuleEngine {
     batch: Mutex<()>,
     /// The VRL step budget for one rule on one person.
     pub(super) steps: u64,
+    /// True if the engine slows down while many records wait for the routers.
+    yields_to_routers: bool,
 }
 
 impl RuleEngine {
     pub fn new(store: Store, keys: Keys, rules: impl Into<Arc<[Rule]>>) -> Self {
-        Self { store, keys, rules: rules.into(), batch: Mutex::default(), steps: MAX_STEPS }
+        Self { store, keys, rules: rules.into(), batch: Mutex::default(), steps: MAX_STEPS, yields_to_routers: false }
+    }
+
+    /// Makes the engine slow down during a bulk load. Use it in a process that also routes records.
+    #[must_use]
+    pub fn yielding_to_routers(self) -> Self {
+        Self { yields_to_routers: true, ..self }
     }
 
     /// Runs the supervision rules on changed records, batch by batch, until `cancel` fires. A failed batch is logged and
@@ -92,8 +100,8 @@ impl RuleEngine {
         let (started, since) = (Instant::now(), clock::millis());
         let Some(was_expensive) = self.step().await? else { return Ok(PAUSE) };
         let elapsed = started.elapsed();
-        let should_throttle =
-            books::waiting(&self.store).await? > BACKLOG_THRESHOLD || was_expensive && !self.is_due_since(since).await?;
+        let should_throttle = self.yields_to_routers && books::waiting(&self.store).await? > BACKLOG_THRESHOLD
+            || was_expensive && !self.is_due_since(since).await?;
         Ok(if should_throttle { (elapsed * THROTTLE_FACTOR).min(MAX_THROTTLE_PAUSE) } else { Duration::ZERO })
     }
 

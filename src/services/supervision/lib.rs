@@ -28,6 +28,9 @@ pub use versions::repository::alert_list as list;
 
 use errors::Code;
 
+/// The number of shards into which the facts that await evaluation are divided. Shards are numbered from 0.
+pub const SHARDS: u16 = 12;
+
 /// A rule file is invalid.
 pub const BAD_RULE: Code = Code::new(7301);
 /// The condition of a rule does not compile.

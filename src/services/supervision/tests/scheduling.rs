@@ -114,7 +114,7 @@ async fn throttles_after_an_expensive_batch_unless_other_facts_wait() {
 #[tokio::test]
 async fn throttles_only_during_a_bulk_load() {
     let world = Fixture::new().await;
-    let engine = world.engine(None);
+    let engine = world.engine(None).yielding_to_routers();
     world.ingest("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-05-20" })).await;
     let (one, other) = tokio::join!(Box::pin(engine.run_batch()), Box::pin(engine.run_batch()));
     assert_ne!(one.unwrap().is_zero(), other.unwrap().is_zero(), "only one of two tasks runs the batch");
