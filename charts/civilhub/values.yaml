@@ -140,7 +140,8 @@ partners: []
 partnerFiles: values
 
 adapters:
-  # Always one process, replaced and never doubled: two readers of one source would hand every row over twice.
+  # -- Pods. They share the source systems, and need drop folders that several nodes can mount.
+  replicas: 1
   # -- Memory and CPU.
   resources:
     requests: {cpu: 250m, memory: 256Mi}
@@ -172,7 +173,7 @@ adapters:
   extraEnv: []
 
 router:
-  # -- Pods, without autoscaling. A partition has one active router; others stand by.
+  # -- Pods, without autoscaling. They share the partitions, so more than `bus.partitions` add no speed.
   replicas: 2
   # -- Memory and CPU: 500 MiB, and 350 MiB more for every million persons.
   resources:
@@ -210,8 +211,28 @@ router:
   # -- More variables of this role, as in a container.
   extraEnv: []
 
+supervision:
+  # -- Pods that check records against the supervision rules. With 0, the routers do that.
+  replicas: 0
+  # -- Memory and CPU.
+  resources:
+    requests: {cpu: 250m, memory: 256Mi}
+    limits: {memory: 1Gi}
+  # -- Annotations of the pods.
+  podAnnotations: {}
+  # -- Labels of nodes.
+  nodeSelector: {}
+  # -- Tolerations.
+  tolerations: []
+  # -- Affinity.
+  affinity: {}
+  # -- Priority class.
+  priorityClassName: ""
+  # -- More variables of this role, as in a container.
+  extraEnv: []
+
 deliver:
-  # -- Pods. Each receiver has one active lane; more pods stand by, and need a lake that several nodes can mount.
+  # -- Pods. They share the partners, and need a lake that several nodes can mount.
   replicas: 1
   # -- Memory and CPU.
   resources:
@@ -244,9 +265,10 @@ deliver:
   extraEnv: []
 
 exchange:
-  # Always one process: two would ask the same question twice.
   # -- Verification and the other exchanges.
   enabled: true
+  # -- Pods. They share the banks and the other providers.
+  replicas: 1
   # -- Memory and CPU.
   resources:
     requests: {cpu: 100m, memory: 128Mi}

@@ -93,9 +93,8 @@ annotations:
 
 {{/* Pods of a role that run at once at least: 1 means that it must not be counted on while it is replaced. */}}
 {{- define "civilhub.fewest" -}}
-{{- $values := index .root.Values .role -}}
-{{- if has .role (list "adapters" "exchange") -}}1
-{{- else if ne (dig "autoscaling" "kind" "none" $values) "none" -}}{{ $values.autoscaling.minReplicas }}
+{{- $values := index .root.Values .role | default dict -}}
+{{- if ne (dig "autoscaling" "kind" "none" $values) "none" -}}{{ $values.autoscaling.minReplicas }}
 {{- else -}}{{ $values.replicas }}
 {{- end -}}
 {{- end -}}

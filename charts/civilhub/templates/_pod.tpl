@@ -12,10 +12,8 @@ metadata:
 spec:
   {{- if $root.Values.suspend }}
   replicas: 0
-  {{- else if has $role (list "adapters" "exchange") }}
-  replicas: 1
   {{- else if eq (dig "autoscaling" "kind" "none" $values) "none" }}
-  replicas: {{ $values.replicas }}
+  replicas: {{ $values.replicas | default 1 }}
   {{- end }}
   revisionHistoryLimit: 5
   # A readiness that holds for a moment only does not take the next old pod away.
@@ -25,8 +23,8 @@ spec:
   progressDeadlineSeconds: 3600
   {{- end }}
   strategy:
-    {{- if or (has $role (list "adapters" "exchange")) (and (eq $role "deliver") (eq (include "civilhub.lakeAlone" $root) "true")) }}
-    # Never two at once: the old one hands its sources, or its volume, over by ending.
+    {{- if or (and (eq $role "adapters") (eq (include "civilhub.inboxAlone" $root) "true")) (and (eq $role "deliver") (eq (include "civilhub.lakeAlone" $root) "true")) }}
+    # Only one pod at a time can mount the volume.
     type: Recreate
     {{- else }}
     type: RollingUpdate
@@ -465,6 +463,16 @@ readinessProbe:
 {{/* Pods start again when a text that the chart mounts changes; they read it at the start only. */}}
 {{- define "civilhub.checksum" -}}
 {{- list (include "civilhub.configText" .) (toJson .Values.systems) (toJson .Values.partners) | join "\n" | sha256sum -}}
+{{- end -}}
+
+{{/* Whether the drop folders belong to one pod at a time. */}}
+{{- define "civilhub.inboxAlone" -}}
+{{- $inbox := .Values.adapters.inbox -}}
+{{- if or $inbox.existingClaim (not $inbox.enabled) -}}
+{{- le (int .Values.adapters.replicas) 1 -}}
+{{- else -}}
+{{- not (has "ReadWriteMany" $inbox.accessModes) -}}
+{{- end -}}
 {{- end -}}
 
 {{/* Whether one pod at a time can mount the lake. */}}

@@ -125,8 +125,8 @@
 {{- end -}}
 {{- end -}}
 {{- $_ := set $texts "extraEnv" (toJson .Values.extraEnv) -}}
-{{- range $role := list "adapters" "router" "deliver" "exchange" "api" -}}
-{{- $_ := set $texts (printf "%s.extraEnv" $role) (toJson (index $.Values $role).extraEnv) -}}
+{{- range $role := list "adapters" "router" "supervision" "deliver" "exchange" "api" -}}
+{{- $_ := set $texts (printf "%s.extraEnv" $role) (toJson (index $.Values $role | default dict).extraEnv) -}}
 {{- end -}}
 {{- range $place, $whole := $texts -}}
 {{- /* Names of variables and hashes of tokens are no secrets, nor is the example in the comments of config/civilhub.toml. */ -}}
@@ -162,6 +162,9 @@
 {{- if and (eq .kind "hpa") (not .externalMetric) (eq (int .cpuPercent) 0) -}}
 {{- $faults = append $faults "`router.autoscaling`: with neither `externalMetric` nor `cpuPercent` there is nothing to scale by" -}}
 {{- end -}}
+{{- end -}}
+{{- if and (gt (int .Values.adapters.replicas) 1) (eq (include "civilhub.inboxAlone" .) "true") -}}
+{{- $faults = append $faults "`adapters.replicas` is above 1, but only one pod can mount the drop folders: add ReadWriteMany to `adapters.inbox.accessModes`, or name such a claim as `existingClaim`" -}}
 {{- end -}}
 {{- if and (gt (int .Values.deliver.replicas) 1) (eq (include "civilhub.lakeAlone" .) "true") -}}
 {{- $faults = append $faults "`deliver.replicas` is above 1, but only one pod can mount the lake: add ReadWriteMany to `deliver.lake.accessModes`; once installed, copy it to such a claim and name that as `existingClaim`" -}}

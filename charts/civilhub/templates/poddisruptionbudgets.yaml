@@ -1,5 +1,5 @@
 {{- if and .Values.podDisruptionBudget.enabled (not .Values.sandbox.enabled) }}
-{{- range $role := list "router" "deliver" "api" }}
+{{- range $role := concat (list "adapters" "router" "supervision" "deliver" "api") (ternary (list "exchange") list .Values.exchange.enabled) }}
 {{- if gt (include "civilhub.fewest" (dict "root" $ "role" $role) | int) 1 }}
 ---
 apiVersion: policy/v1

@@ -2,7 +2,7 @@
 
 import unittest
 
-from render import ROLES, container, containers, of_kind, one, pod_specs, render
+from render import ROLES, container, containers, of_kind, one, pod_specs, refused, render
 
 
 class Roles(unittest.TestCase):
@@ -12,21 +12,33 @@ class Roles(unittest.TestCase):
         for role in ROLES:
             self.assertEqual(container(manifests, role)["args"], ["serve", role])
 
-    def test_adapters_are_one_and_never_two(self):
-        for scenario in ("minimal", "production"):
-            spec = one(render(scenario), "Deployment", "hub-civilhub-adapters")["spec"]
-            self.assertEqual((spec["replicas"], spec["strategy"]), (1, {"type": "Recreate"}))
-
-    def test_the_exchange_is_one(self):
-        manifests = render("production")
-        spec = one(manifests, "Deployment", "hub-civilhub-exchange")["spec"]
+    def test_drop_folders_for_one_pod_are_handed_over_by_ending(self):
+        spec = one(render("minimal"), "Deployment", "hub-civilhub-adapters")["spec"]
         self.assertEqual((spec["replicas"], spec["strategy"]), (1, {"type": "Recreate"}))
-        self.assertEqual(container(manifests, "exchange")["args"], ["serve", "exchange"])
+
+    def test_every_role_can_have_three_replicas(self):
+        roles = (*ROLES, "supervision")
+        shared = [f"{volume}.accessModes[0]=ReadWriteMany" for volume in ("adapters.inbox", "deliver.lake")]
+        manifests = render("minimal", sets=[f"{role}.replicas=3" for role in roles] + shared)
+        for role in roles:
+            spec = one(manifests, "Deployment", f"hub-civilhub-{role}")["spec"]
+            self.assertEqual((spec["replicas"], spec["strategy"]["type"]), (3, "RollingUpdate"), role)
+            self.assertEqual(container(manifests, role)["args"], ["serve", role])
+            self.assertIn(f"hub-civilhub-{role}", of_kind(manifests, "PodDisruptionBudget"))
+
+    def test_an_upgrade_may_reuse_values_without_the_newer_keys(self):
+        manifests = render("minimal", sets=["supervision=null", "adapters.replicas=null", "exchange.replicas=null"])
+        self.assertEqual(of_kind(manifests, "Deployment"), of_kind(render("minimal"), "Deployment"))
+
+    def test_several_adapters_need_shared_drop_folders(self):
+        self.assertIn("only one pod can mount the drop folders", refused("minimal", sets=["adapters.replicas=2"]))
+
+    def test_the_sandbox_has_no_exchange(self):
         self.assertEqual(of_kind(render("sandbox", sets=["exchange.enabled=true"]), "Deployment").keys(), {"hub-civilhub-sandbox"})
 
     def test_others_are_replaced_without_a_gap(self):
         manifests = render("minimal")
-        for role in ("router", "api"):
+        for role in ("router", "exchange", "api"):
             strategy = one(manifests, "Deployment", f"hub-civilhub-{role}")["spec"]["strategy"]
             self.assertEqual(strategy["rollingUpdate"], {"maxUnavailable": 0, "maxSurge": 1})
 
