@@ -32,6 +32,7 @@ mod intake;
 mod jobs;
 mod kit;
 mod lake;
+mod leases;
 mod ledger;
 mod lists;
 mod loads;

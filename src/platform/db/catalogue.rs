@@ -33,6 +33,15 @@ pub(crate) const IS_PRIMARY: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN 0
 /// Takes the advisory lock named `$1` until the end of the transaction.
 pub(crate) const ADVISORY_LOCK: &str = "SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))";
 
+/// Returns a row if the lease `$1` has the owner `$2` and the epoch `$3`, and keeps it so until the end of the transaction.
+pub(crate) const LOCK_LEASE: &str = "SELECT epoch FROM lease WHERE name = $1 AND owner = $2 AND epoch = $3 FOR SHARE";
+
+/// Terminates this user's sessions with the tag `$1` whose transaction is over five seconds old, unless that is the caller's own
+/// tag `$2`.
+pub(crate) const TERMINATE_STALLED: &str = "SELECT COUNT(pg_terminate_backend(pid)) FROM pg_stat_activity \
+     WHERE datname = current_database() AND usename = session_user AND right(application_name, length($1)) = $1 AND $1 <> $2 \
+     AND xact_start < now() - INTERVAL '5 seconds'";
+
 /// Writes only to the WAL. A primary allows this even in a read-only session, so the statement returns no row there.
 pub(crate) const WRITE_TO_WAL: &str = "SELECT CAST(pg_logical_emit_message(true, 'civilhub', 'ready') AS TEXT) \
      WHERE current_setting('transaction_read_only') = 'off'";

@@ -26,6 +26,7 @@ mod arg;
 mod catalogue;
 mod direct_connect;
 mod error;
+mod fence;
 mod file_guard;
 pub mod health;
 mod incompatible;
@@ -54,6 +55,7 @@ mod write_lock;
 pub use archive_storage::ArchiveStorage;
 pub use arg::Arg;
 pub use error::{Error, FAILED, FILE_GONE, NO_ROOM, POOLED, ServerMisconfiguration, UNREACHABLE, WRITE_CONFLICT};
+pub use fence::{Fence, session_tag};
 pub use file_guard::reject_orphaned_wal;
 pub use pool::poll_eagerly;
 pub use projection::RecordProjection;
@@ -102,6 +104,8 @@ pub struct Store {
     /// Detects replaced SQLite files.
     file_guard: Opaque<FileGuard>,
     is_high_priority: bool,
+    /// The lease that each transaction checks before it commits.
+    fence: Option<Arc<Fence>>,
     /// The health of recent writes.
     writes: Arc<PassiveHealth>,
     /// The storage of archived ledger parts.

@@ -139,6 +139,7 @@ impl Store {
             writer: Opaque::default(),
             file_guard: Opaque::default(),
             is_high_priority: false,
+            fence: None,
             writes: Arc::default(),
             archive: None,
         }

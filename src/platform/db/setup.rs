@@ -3,8 +3,9 @@
 //! The hub sets what a session can set, and reports what only an administrator can change. Tables use byte-order collation,
 //! like SQLite, because a language collation makes each index row three times as expensive.
 
-use sqlx::{AnyConnection, Row as _};
+use sqlx::{AnyConnection, AssertSqlSafe, Row as _};
 
+use crate::fence::session_tag;
 use errors::{Code, Fault};
 
 /// The database is configured in a way that risks data loss or hurts performance.
@@ -50,7 +51,10 @@ const MIN_VERSION: i64 = 12;
 pub(super) async fn session(connection: &mut AnyConnection) -> Result<(), sqlx::Error> {
     // Ignore failures, because some servers hide `pg_settings`. A lost connection also fails below.
     let _ = sqlx::Executor::execute(&mut *connection, sqlx::raw_sql(KEEPALIVES)).await;
-    sqlx::Executor::execute(connection, sqlx::raw_sql(SESSION)).await.map(drop)
+    // The name may have 63 bytes. The tag lets other processes find this one's sessions if it freezes.
+    let name = format!("left(COALESCE(NULLIF(current_setting('application_name'), ''), 'civilhub'), 40) || ' {}'", session_tag());
+    let settings = format!("{SESSION}; SELECT set_config('application_name', {name}, false)");
+    sqlx::Executor::execute(connection, sqlx::raw_sql(AssertSqlSafe(settings))).await.map(drop)
 }
 
 /// The collation of text columns. All tables use the same one, because a join across collations can use no index.

@@ -172,6 +172,9 @@ impl Tx {
 
     async fn end(mut self) -> Result<(), Error> {
         self.begin().await?;
+        if let Some(fence) = self.store.fence.clone() {
+            fence.check(&mut self).await?;
+        }
         let Some(ActiveTransaction { inner, began, writer }) = self.running().take() else { return Ok(()) };
         let committed = match inner {
             BackendTransaction::Sqlite(transaction) => match with_timeout(transaction.commit()).await {

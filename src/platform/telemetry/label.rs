@@ -30,8 +30,10 @@ pub enum Label {
     Rule,
     /// `store` or `bus`.
     Dependency,
-    /// The role of a process: adapters, router, deliver, exchange or api.
+    /// The role of a process: adapters, router, supervision, deliver, exchange or api.
     Role,
+    /// The name of a lease, such as `partition.0`.
+    Lease,
     /// The version of the binary.
     Version,
 }
@@ -51,6 +53,7 @@ impl Label {
             Self::Rule => "rule",
             Self::Dependency => "dependency",
             Self::Role => "role",
+            Self::Lease => "lease",
             Self::Version => "version",
         }
     }
@@ -132,6 +135,11 @@ impl LabelValue {
     /// from data.
     pub fn rule(id: &str) -> Self {
         Self { label: Label::Rule, text: id.to_owned() }
+    }
+
+    /// Creates the `lease` metric label. Its `name` comes from the configuration, never from data.
+    pub fn lease(name: &str) -> Self {
+        Self { label: Label::Lease, text: name.to_owned() }
     }
 
     fn slug(label: Label, slug: &str) -> Self {

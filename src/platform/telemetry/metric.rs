@@ -101,6 +101,7 @@ metrics! {
     DependencyUp = Gauge "civilhub_dependency_up" [Dependency] "1 if the database (store) or bus responded within two seconds at the last check, else 0";
     RoleSilent = Gauge "civilhub_role_silent_seconds" [Role] "Seconds since the last heartbeat of any process with this role (0 while one is running). Covers the roles in \
          `hub.roles` and roles whose process has disappeared. Every process reports all of them";
+    LeaseHeld = Gauge "civilhub_lease_held" [Lease] "1 while this process owns the partition, source system, partner or job, and 0 after it has handed it over";
     SpansDropped = Counter "civilhub_trace_spans_dropped_total" [] "Trace spans dropped because the collector did not accept them in time. Records are not affected";
     BuildInfo = Gauge "civilhub_build_info" [Version] "Always 1, with the version in the label";
     ResidentMemory = Gauge "process_resident_memory_bytes" [] "Resident memory of the process";

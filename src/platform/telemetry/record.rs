@@ -276,6 +276,11 @@ pub fn role_silent(role: &str, seconds: i64) {
     }
 }
 
+/// Sets whether this process holds a lease.
+pub fn lease_held(name: &str, is_held: bool) {
+    set(Metric::LeaseHeld, vec![LabelValue::lease(name)], f64::from(u8::from(is_held)));
+}
+
 /// Counts dropped trace spans.
 pub fn spans_dropped(spans: u64) {
     add(Metric::SpansDropped, Vec::new(), spans);

@@ -54,8 +54,9 @@ impl Process {
         !self.ended && self.silent_ms < SILENT_MS
     }
 
+    /// Returns whether this process can do the work of `role`. Routers supervise while no process has that role.
     pub fn covers(&self, role: &str) -> bool {
-        self.role == role || self.role == "all"
+        self.role == role || self.role == "all" || self.role == "router" && role == "supervision"
     }
 
     /// Returns whether the broker may still have unacknowledged messages assigned to this process. That is assumed if the

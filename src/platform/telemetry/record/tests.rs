@@ -36,6 +36,7 @@ fn record_all_metrics(system: &System, subscription: &SubscriptionId) {
     queue("deliver.record-bank", 12, Duration::from_millis(1500));
     dependency("bus", true);
     role_silent("router", 42);
+    lease_held("partition.0", true);
     records_missing(system, 3);
     upkeep_failed("lake");
     mailbox_oldest(subscription, 9);
