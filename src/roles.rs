@@ -3,12 +3,15 @@
 mod adapters;
 mod deliver;
 mod drain;
+mod exchange;
 mod http;
+mod leased;
 mod once;
 mod outage;
 mod receivers;
 mod router;
 pub mod routes;
+mod supervision;
 
 use std::{
     collections::BTreeMap,
@@ -23,6 +26,7 @@ use std::{
 use tokio::{runtime::Handle, task::JoinSet, time::timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use ::supervision::engine::RuleEngine;
 use adapter::{
     ingest::BatchLimiter,
     reread::{job, stall::Stall},
@@ -31,10 +35,9 @@ use adapter::{
 use control::ControlView;
 use errors::{Fault, Faults};
 use lake::LakeTarget;
+use leases::Leases;
 use runtime::{AT_START, Hub, agreement_audit, bulk::BulkRuntime, monitor::Watch, reload, restart};
 use server::tls::ActiveCertificates;
-use settlement::processing::publish;
-use supervision::engine::RuleEngine;
 use telemetry::{label, record};
 
 /// The shutdown deadline for closing the database. The Helm chart allows 30 s, of which running batches may use 25 s.
@@ -42,12 +45,13 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(28);
 /// Extra time for closing the bus, because an unresponsive database may have used up the whole deadline.
 const BUS_CLOSE_GRACE: Duration = Duration::from_secs(1);
 
-/// The part of the hub that a process runs. Any number of processes may have the same role.
+/// The part of the hub that a process runs. Any number of processes may have the same role, and share its work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Role {
     All,
     Adapters,
     Router,
+    Supervision,
     Deliver,
     Exchange,
     Api,
@@ -60,6 +64,7 @@ impl Role {
             Self::All => "all",
             Self::Adapters => "adapters",
             Self::Router => "router",
+            Self::Supervision => "supervision",
             Self::Deliver => "deliver",
             Self::Exchange => "exchange",
             Self::Api => "api",
@@ -73,7 +78,7 @@ impl Role {
     }
 
     fn covers(self, role: Self) -> bool {
-        self == Self::All || self == role
+        self == Self::All || self == role || (self, role) == (Self::Router, Self::Supervision)
     }
 }
 
@@ -89,11 +94,12 @@ pub struct RunningHub {
     certificates: Option<ActiveCertificates>,
     cancel: CancellationToken,
     tasks: JoinSet<()>,
+    leases: Leases,
     /// The runtime for background tasks that no caller waits for. Like the database and bus, it is kept across reloads:
     /// connections opened on its threads would break without it, and it runs the task that closes a consumer's channel
     /// cleanly.
     bulk: Arc<BulkRuntime>,
-    /// The systems that this process polls, each with a flag that is set while it has no new data.
+    /// The systems that this process can poll, each with a flag that is set while it has no new data.
     idle: Vec<(String, Arc<AtomicBool>)>,
     /// For each system, whether its reread keeps failing.
     stalls: BTreeMap<String, Stall>,
@@ -142,6 +148,7 @@ impl RunningHub {
             certificates,
             cancel: CancellationToken::new(),
             tasks: JoinSet::new(),
+            leases: leased::leases_for(hub, role),
             bulk,
             idle: Vec::new(),
             stalls: BTreeMap::new(),
@@ -162,12 +169,17 @@ impl RunningHub {
         if !agreement_audit::record_changes(hub).await {
             running.spawn_loop(agreement_audit::retry_recording);
         }
-        let partners = if role.covers(Role::Deliver) { running.start_deliver().await? } else { Vec::new() };
+        if role.covers(Role::Deliver) {
+            running.start_deliver().await?;
+        }
         if role.covers(Role::Exchange) {
             running.start_exchange();
         }
         if role.covers(Role::Router) {
             running.start_router().await;
+        }
+        if role.covers(Role::Supervision) {
+            running.start_supervision();
         }
         if role.covers(Role::Api) {
             running.spawn_loop(|hub, cancel| hub.store.clone().keep_reserve(cancel));
@@ -180,22 +192,11 @@ impl RunningHub {
         if role.covers(Role::Adapters) {
             Box::pin(running.start_adapters()).await;
         }
-        running.spawn_loop(move |hub, cancel| Watch::new(&hub, role.name()).sending_to(&partners).run(cancel));
+        // Ask for leases only after a successful start, so that a failing process never takes work from a running one.
+        let leases = running.leases.clone();
+        running.spawn_loop(move |_, cancel| leases.coordinate(cancel));
+        running.spawn_loop(move |hub, cancel| Watch::new(&hub, role.name()).run(cancel));
         Ok(running)
-    }
-
-    /// Starts the background tasks of the `exchange` role: asset verification queries to providers such as banks, publishing of
-    /// settlements, and community service requests. A provider with an invalid URL or keys is logged and skipped.
-    fn start_exchange(&mut self) {
-        // Skip only the invalid provider. A fatal error would block every agreement change, including terminations.
-        let (providers, faults) = exchange::usable_providers(&self.hub);
-        if !faults.is_empty() {
-            tracing::error!(error = %Faults(faults), "skipping a provider: its URL or keys are invalid");
-        }
-        self.spawn_loop(move |hub, cancel| exchange::run(hub, providers.clone(), cancel));
-        self.spawn_loop(|hub, cancel| publish::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
-        self.runs_community = true;
-        self.spawn_loop(|hub, cancel| community::worker::run(Arc::clone(&hub.bus), hub.services(), cancel));
     }
 
     /// Spawns a background loop that restarts after a panic.
@@ -435,7 +436,7 @@ mod tests {
         let changed = tokio::time::timeout(Duration::from_secs(60), watcher.next(&hub)).await.unwrap();
         let running = Box::pin(running.reload(&changed)).await.unwrap();
         assert!(Arc::ptr_eq(&running.hub.agreements, &changed.agreements));
-        let (providers, faults) = exchange::usable_providers(&running.hub);
+        let (providers, faults) = ::exchange::usable_providers(&running.hub);
         assert_eq!((providers.len(), faults.len()), (0, 1), "its queries must not go into a mailbox either");
         running.stop().await;
     }

@@ -1,19 +1,30 @@
 //! The `adapters` role, which runs a poller for each source system.
 
-use std::sync::{Arc, atomic::AtomicBool};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use tokio_util::sync::CancellationToken;
 
 use super::RunningHub;
 use adapter::{
     ingest::AdapterContext,
-    reread::{audit, options_of, run::Rereader},
+    reread::{audit, options_of, run::Rereader, stall::Stall},
     run::Poller,
     source_status,
     spec::{AdapterSpec, SourceKind},
 };
 use errors::Fault;
+use leases::Priority;
 use runtime::Hub;
-use sources::SourceContext;
+use sources::{SourceContext, Sources};
 use telemetry::record;
+
+/// Returns the name of the lease under which a source system is polled.
+pub(super) fn source_lease(system: &str) -> String {
+    format!("source.{system}")
+}
 
 impl RunningHub {
     pub(super) fn shared(&self) -> AdapterContext {
@@ -29,25 +40,14 @@ impl RunningHub {
         runtime::monitor::sources_read_before(&self.hub).await;
         let (mut opened, mut unopened) = (Vec::new(), Vec::new());
         for spec in self.hub.adapters.clone() {
-            match sources::open(&spec.slug, &spec.source, &options_of(&spec), &context(&self.hub)) {
-                Ok(objects) => {
+            match open(&self.hub, &spec).map(|objects| !objects.is_empty()) {
+                Ok(is_polled) => {
                     opened.push(spec.slug.to_string());
-                    let idle = Arc::new(AtomicBool::new(false));
-                    self.idle.push((spec.slug.to_string(), Arc::clone(&idle)));
-                    if !objects.is_empty() {
+                    if is_polled {
                         record::source_schedule(&spec.slug, spec.every);
+                        Box::pin(audit::catch_up_deletion_scan(&spec, &self.shared())).await;
                     }
-                    let reread = Rereader::new(context(&self.hub));
-                    self.stalls.insert(spec.slug.to_string(), reread.stall.clone());
-                    if !objects.is_empty() {
-                        let (dir, shared) = (spec.dir.clone(), self.shared());
-                        Box::pin(audit::catch_up_deletion_scan(&spec, &shared)).await;
-                        self.spawn_loop(move |hub, _| audit::nightly(dir.clone(), context(&hub), shared.clone()));
-                    }
-                    let (shared, every) = (self.shared(), spec.every);
-                    let poller =
-                        Poller { objects, spec: Arc::clone(&spec), shared, interval: every, idle, rereader: Some(reread) };
-                    self.tasks.spawn_on(poller.run(), &self.bulk.handle);
+                    self.spawn_poller(spec);
                 }
                 Err(faults) => {
                     // A system listed in `hub.systems` is expected to be read. Publish its schedule, which the alert for
@@ -62,6 +62,46 @@ impl RunningHub {
         }
         self.tasks.spawn(source_status::record_startup(self.hub.store.clone(), opened, unopened));
     }
+
+    fn spawn_poller(&mut self, spec: Arc<AdapterSpec>) {
+        let (system, bulk) = (spec.slug.to_string(), self.bulk.handle.clone());
+        let source = LeasedSource { spec, shared: self.shared(), idle: Arc::default(), stall: Stall::default() };
+        self.idle.push((system.clone(), Arc::clone(&source.idle)));
+        self.stalls.insert(system.clone(), source.stall.clone());
+        self.spawn_leased(&bulk, &source_lease(&system), Priority::Normal, move |hub, cancel| source.clone().run(hub, cancel));
+    }
+}
+
+/// Everything that the owner of a source system's lease does.
+#[derive(Clone)]
+struct LeasedSource {
+    spec: Arc<AdapterSpec>,
+    shared: AdapterContext,
+    idle: Arc<AtomicBool>,
+    stall: Stall,
+}
+
+impl LeasedSource {
+    /// Polls the system and audits it every night, until cancelled. The sources are opened each time, because another owner may
+    /// have read them in between.
+    async fn run(self, hub: Arc<Hub>, cancel: CancellationToken) {
+        let Self { spec, shared, idle, stall } = self;
+        let objects = match open(&hub, &spec) {
+            Ok(objects) => objects,
+            Err(faults) => return report_skipped_source(&spec, &faults),
+        };
+        let shared = AdapterContext { store: hub.store.clone(), cancel, ..shared };
+        let nightly = (!objects.is_empty()).then(|| audit::nightly(spec.dir.clone(), context(&hub), shared.clone()));
+        let mut rereader = Rereader::new(context(&hub));
+        rereader.stall = stall;
+        let poller = Poller { objects, interval: spec.every, spec, shared, idle: Arc::clone(&idle), rereader: Some(rereader) };
+        futures_util::future::join_all(nightly.into_iter().chain([poller.run()])).await;
+        idle.store(false, Ordering::Release);
+    }
+}
+
+fn open(hub: &Hub, spec: &AdapterSpec) -> Result<Sources, Vec<Fault>> {
+    sources::open(&spec.slug, &spec.source, &options_of(spec), &context(hub))
 }
 
 /// Logs why a source is skipped, and counts it as failed. `civilhub doctor` reports the same errors.

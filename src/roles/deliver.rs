@@ -1,62 +1,114 @@
 //! The `deliver` role, which runs a worker for each partner and maintains the lake.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
+
+use futures_util::future::{BoxFuture, join_all};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     RunningHub,
-    receivers::{target, with_batches, worker},
+    receivers::{lake_target, target, with_batches, worker},
 };
-use dispatcher::lane::Lane;
+use control::ControlView;
 use errors::{Fault, Faults};
-use model::agreements::partner::{Partner, Transport};
+use lake::{LakeOptions, LakeTarget};
+use leases::Priority;
+use model::{
+    agreements::partner::{Partner, Transport},
+    clock,
+};
 use redelivery::on_request;
 use retention::maintenance;
+use runtime::Hub;
 use targets::file::FileTarget;
 
+/// The delay before a partner's targets are built again after a failure.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+fn partner_lease(slug: &str) -> String {
+    format!("partner.{slug}")
+}
+
 impl RunningHub {
-    /// Starts a delivery worker for each partner, plus retention and data lake maintenance. Returns the slugs of the partners
-    /// whose workers started. A partner with an invalid URL or keys is skipped, but a lake error fails the call.
-    pub(super) async fn start_deliver(&mut self) -> Result<Vec<String>, Vec<Fault>> {
-        let (mut faults, mut lakes, mut started) = (Vec::new(), Vec::new(), Vec::new());
-        let hub = Arc::clone(&self.hub);
+    /// Starts a delivery worker for each partner, plus retention and data lake maintenance. A partner with an invalid
+    /// URL or keys is skipped, but a lake error fails the call.
+    pub(super) async fn start_deliver(&mut self) -> Result<(), Vec<Fault>> {
+        let (hub, bulk) = (Arc::clone(&self.hub), self.bulk.handle.clone());
+        // Maintenance runs with the writer of the lake, which knows the current state of the tables.
+        let mut maintenance_lease = "job.retention".to_owned();
         for partner in hub.agreements.partners() {
-            match target(&self.hub, partner, &mut lakes).await {
-                Ok((target, linger)) => {
-                    let worker = worker(&self.hub, partner, target, linger, self.control.clone());
-                    Box::pin(self.start_resends(partner, &worker.lane)).await?;
-                    self.tasks.spawn_on(worker.run(self.cancel.clone()), &self.bulk.handle);
-                    started.push(partner.slug.clone());
-                }
-                // A lake error is fatal, because the lake belongs to the hub. Any other partner is just skipped, and its
-                // deliveries wait in its queue.
-                Err(errors) if matches!(partner.transport, Transport::Lake) => faults.extend(errors),
+            let (slug, control) = (partner.slug.clone(), self.control.clone());
+            let lake = if matches!(partner.transport, Transport::Lake) {
+                let lake = Arc::new(Box::pin(hub.lake(LakeOptions::default())).await.map_err(|fault| vec![fault])?);
+                self.lakes.push(Arc::clone(&lake));
+                maintenance_lease = partner_lease(&slug);
+                Some(lake)
+            } else if let Err(errors) = target(&hub, partner).await {
+                // The partner's deliveries wait in its queue.
+                tracing::error!(subscription = slug, error = %Faults(errors), "skipping a partner: its URL or keys are invalid");
+                continue;
+            } else {
+                None
+            };
+            let delivery = PartnerDelivery { slug, lake, control };
+            self.spawn_leased(&bulk, &partner_lease(&partner.slug), Priority::Normal, move |hub, cancel| {
+                delivery.clone().run(hub, cancel)
+            });
+        }
+        let (measured, lakes) = (self.lakes.clone(), self.lakes.clone());
+        self.spawn_leased(&bulk, &maintenance_lease, Priority::Normal, move |hub, cancel| {
+            retention::run(hub, measured.clone(), cancel)
+        });
+        self.spawn_leased(&bulk, &maintenance_lease, Priority::Normal, move |hub, cancel| {
+            maintenance::run(lakes.clone(), hub.store.clone(), cancel)
+        });
+        Ok(())
+    }
+}
+
+/// Everything that the owner of a partner's lease does.
+#[derive(Clone)]
+struct PartnerDelivery {
+    slug: String,
+    lake: Option<Arc<LakeTarget>>,
+    control: ControlView,
+}
+
+impl PartnerDelivery {
+    /// Delivers until cancelled. The targets are built each time, because another owner may have worked in between.
+    async fn run(self, hub: Arc<Hub>, cancel: CancellationToken) {
+        let Some(partner) = hub.agreements.partner(&self.slug) else { return };
+        while !cancel.is_cancelled() {
+            match self.loops(&hub, partner, &cancel).await {
+                Ok(loops) => return drop(join_all(loops).await),
                 Err(errors) => {
-                    tracing::error!(subscription = partner.slug, error = %Faults(errors), "skipping a partner: its URL or keys are invalid");
+                    tracing::warn!(subscription = self.slug, error = %Faults(errors), "cannot start delivering, will retry");
+                    clock::pause(RETRY_DELAY, &cancel).await;
                 }
             }
         }
-        self.lakes.clone_from(&lakes);
-        let (measured, bulk) = (lakes.clone(), self.bulk.handle.clone());
-        self.spawn_loop_on(&bulk, move |hub, cancel| retention::run(hub, measured.clone(), cancel));
-        self.spawn_loop_on(&bulk, move |hub, cancel| maintenance::run(lakes.clone(), hub.store.clone(), cancel));
-        if faults.is_empty() { Ok(started) } else { Err(faults) }
     }
 
-    /// Starts the task that serves a partner's resend requests, and the listener on the folder of a file partner. Resends use
-    /// their own target, with half the rate limit of `live` (the regular delivery channel), so that they do not wait behind the
-    /// queue. Does nothing for the data lake.
-    async fn start_resends(&mut self, partner: &Partner, live: &Lane) -> Result<(), Vec<Fault>> {
-        if matches!(partner.transport, Transport::Lake) {
-            return Ok(());
+    /// Returns the partner's delivery worker, the task that serves its resend requests, and the listener on the folder of a file
+    /// partner. Resends use their own target, with half the rate limit, so that they do not wait behind the queue. The data
+    /// lake has only a worker.
+    async fn loops(
+        &self,
+        hub: &Arc<Hub>,
+        partner: &Partner,
+        cancel: &CancellationToken,
+    ) -> Result<Vec<BoxFuture<'static, ()>>, Vec<Fault>> {
+        if let Some(lake) = &self.lake {
+            return Ok(vec![worker(hub, partner, lake_target(hub, lake), self.control.clone()).run(cancel.clone())]);
         }
-        let (target, _) = target(&self.hub, partner, &mut Vec::new()).await?;
-        if let Transport::Files(settings) = &partner.transport {
-            let folder = Arc::new(FileTarget::open(&self.hub, &partner.slug, &settings.folder)?);
-            self.spawn_loop(move |_, cancel| Arc::clone(&folder).listen(cancel));
-        }
+        let live = worker(hub, partner, target(hub, partner).await?, self.control.clone());
+        let (resend_target, _) = target(hub, partner).await?;
+        let resends = Arc::new(with_batches(hub, partner, live.lane.second_lane(resend_target), "resend"));
         let uses_mailbox = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
-        let lane = Arc::new(with_batches(&self.hub, partner, live.second_lane(target), "resend"));
-        self.spawn_loop(move |hub, cancel| on_request::run(hub, Arc::clone(&lane), uses_mailbox, cancel));
-        Ok(())
+        let mut loops = vec![live.run(cancel.clone()), on_request::run(Arc::clone(hub), resends, uses_mailbox, cancel.clone())];
+        if let Transport::Files(settings) = &partner.transport {
+            loops.push(Arc::new(FileTarget::open(hub, &partner.slug, &settings.folder)?).listen(cancel.clone()));
+        }
+        Ok(loops)
     }
 }

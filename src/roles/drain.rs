@@ -1,8 +1,11 @@
 //! Detects when the hub has no work left.
 
-use std::{sync::atomic::Ordering, time::Duration};
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    time::Duration,
+};
 
-use super::{Role, RunningHub};
+use super::{Role, RunningHub, adapters::source_lease};
 use adapter::reread::stall::Stall;
 use bus::Queue;
 use control::{ControlView, PauseTarget};
@@ -12,9 +15,12 @@ use identity::stewardship::notify;
 impl RunningHub {
     /// Returns whether the hub has no work left: all sources are fully read, all replays and backfills are sent, and all queues
     /// are empty. It ignores [paused](Self::paused) adapters and partners. It also ignores requests to read a source again that
-    /// keep failing although the source responds.
+    /// keep failing although the source responds, and sources that another process polls.
     pub async fn drained(&self) -> bool {
-        if !self.idle.iter().all(|(_, idle)| idle.load(Ordering::Acquire)) {
+        let is_done = |system: &str, idle: &AtomicBool| {
+            idle.load(Ordering::Acquire) || self.leases.is_held_elsewhere(&source_lease(system))
+        };
+        if !self.leases.all_have_owners() || !self.idle.iter().all(|(system, idle)| is_done(system, idle)) {
             return false;
         }
         // Check the database, because a source with a new reread request looks idle until it notices the request. That can
@@ -101,7 +107,7 @@ impl RunningHub {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, atomic::AtomicBool};
+    use std::sync::Arc;
 
     use super::*;
     use crate::roles::tests::{bank, empty_config};

@@ -64,7 +64,7 @@ impl RunningHub {
         let named = self.hub.config.hub.systems.iter().filter(|_| self.role.covers(Role::Adapters));
         let unread = named.filter(|system| self.idle.iter().all(|(polled, _)| polled != *system));
         let unread = unread.map(|system| format!("`{system}` was skipped, so none of its data was read"));
-        let rules_invalid = self.role.covers(Role::Router) && self.hub.policies.rules.is_err();
+        let rules_invalid = self.role.covers(Role::Supervision) && self.hub.policies.rules.is_err();
         let all = unread.chain(
             rules_invalid.then(|| "the supervision rules are invalid, so no records were checked against them".to_owned()),
         );
@@ -131,9 +131,9 @@ mod tests {
 
     use super::*;
     use crate::roles::tests::{bank, empty_config};
+    use ::supervision::{engine::RuleEngine, rule::Rule};
     use adapter::reread::stall::Stall;
     use runtime::Hub;
-    use supervision::{engine::RuleEngine, rule::Rule};
 
     /// Before it succeeds, `serve --once` must search for lost deliveries, run the rules and apply retention.
     #[tokio::test(flavor = "multi_thread")]

@@ -24,7 +24,12 @@ use targets::{configured_webhook::ConfiguredWebhook, file::FileTarget, registere
 /// Number of small batches that the lake commits at one-second intervals, before it slows to one per minute.
 const QUICK_COMMITS: u32 = 3_600;
 
-pub(super) fn worker(hub: &Arc<Hub>, partner: &Partner, target: Box<dyn Target>, linger: Linger, control: ControlView) -> Worker {
+pub(super) fn worker(
+    hub: &Arc<Hub>,
+    partner: &Partner,
+    (target, linger): (Box<dyn Target>, Linger),
+    control: ControlView,
+) -> Worker {
     Worker {
         lane: with_batches(hub, partner, lane_to(partner, target), "deliver"),
         subscription: SubscriptionId::new(partner.slug.as_str()),
@@ -54,21 +59,18 @@ pub(super) fn with_batches(hub: &Hub, partner: &Partner, lane: Lane, role: &str)
     }
 }
 
+/// Returns the delivery target for an opened data lake, and the policy for how long to wait for a batch to fill.
+pub(super) fn lake_target(hub: &Hub, lake: &Arc<LakeTarget>) -> (Box<dyn Target>, Linger) {
+    let rate_limited = || Linger::rate_limited(Duration::from_secs(1), QUICK_COMMITS, Duration::from_secs(60));
+    (Box::new(SharedLakeTarget(Arc::clone(lake))), hub.config.lake.linger.map_or_else(rate_limited, Linger::fixed))
+}
+
 /// Builds the delivery target for a partner's transport (data lake, mailbox, webhook or files), and the policy for how long to
-/// wait for a batch to fill. A lake target is also added to `lakes` for maintenance.
-pub(super) async fn target(
-    hub: &Arc<Hub>,
-    partner: &Partner,
-    lakes: &mut Vec<Arc<LakeTarget>>,
-) -> Result<(Box<dyn Target>, Linger), Vec<Fault>> {
+/// wait for a batch to fill.
+pub(super) async fn target(hub: &Arc<Hub>, partner: &Partner) -> Result<(Box<dyn Target>, Linger), Vec<Fault>> {
     let at_once = Linger::fixed(Duration::ZERO);
     Ok(match &partner.transport {
-        Transport::Lake => {
-            let lake = Arc::new(hub.lake(LakeOptions::default()).await.map_err(|fault| vec![fault])?);
-            lakes.push(Arc::clone(&lake));
-            let rate_limited = || Linger::rate_limited(Duration::from_secs(1), QUICK_COMMITS, Duration::from_secs(60));
-            (Box::new(SharedLakeTarget(lake)), hub.config.lake.linger.map_or_else(rate_limited, Linger::fixed))
-        }
+        Transport::Lake => lake_target(hub, &Arc::new(hub.lake(LakeOptions::default()).await.map_err(|fault| vec![fault])?)),
         Transport::Mailbox(settings) => {
             let mailbox = Mailbox::new(hub.mailboxes(), partner.slug.as_str(), settings.capacity);
             if partner.endpoint_networks.is_empty() {

@@ -26,6 +26,7 @@ mod kills;
 mod poison;
 mod province;
 mod redelivery;
+mod replicas;
 mod rolling;
 mod stub;
 

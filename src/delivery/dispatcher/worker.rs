@@ -116,6 +116,7 @@ impl Worker {
                 clock::pause(RETRY_DELAY, &cancel).await;
             }
         }
+        metrics::reset_circuit_gauge(&self.lane);
     }
 
     fn is_paused(&self) -> bool {

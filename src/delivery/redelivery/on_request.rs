@@ -12,16 +12,12 @@ use tokio_util::sync::CancellationToken;
 use self::resend_queue::ResendQueue;
 use crate::repository::{self, ResendOutcome, ResendRequest};
 use control::PauseTarget;
-use db::{
-    Error,
-    process::{self, Process},
-};
+use db::Error;
 use dispatcher::{lane::Lane, webhook::KEY_HELD};
 use errors::Code;
 use ledger::{Entry, Kind, chain::Chain};
 use model::event::{Delivery, DeliveryId, Event, Outcome, RawRecord, SubscriptionId};
 use runtime::Hub;
-use settings::BusKind;
 use versions::copies::DeliveryTable;
 
 /// Error code: the stored copy of a delivery to resend is missing or damaged.
@@ -53,7 +49,7 @@ async fn process_resends(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, can
 async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueue) -> Result<Duration, Error> {
     let partner = lane.subscription();
     let first = queue.first(&hub.store, partner.as_str(), lane.batch_size()).await?;
-    if first.is_empty() || must_wait(hub, partner.as_str()).await? {
+    if first.is_empty() || control::is_paused(&hub.store, PauseTarget::Partner, partner.as_str()).await? {
         return Ok(POLL_INTERVAL);
     }
     let (requested, batch) = prepare_batch(hub, partner, first, needs_new_id).await?;
@@ -87,29 +83,6 @@ async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueu
         tx.commit().await?;
     }
     Ok(pause)
-}
-
-/// Returns whether this process must hold back the partner's resends, because the partner is paused or an older process is
-/// responsible for sending them.
-async fn must_wait(hub: &Hub, partner: &str) -> Result<bool, Error> {
-    if control::is_paused(&hub.store, PauseTarget::Partner, partner).await? {
-        return Ok(true);
-    }
-    // The embedded bus allows only one process.
-    let may_be_several = hub.config.bus.kind != BusKind::Embedded;
-    Ok(may_be_several && defers_to_older_process(&process::list(&hub.store).await?, &hub.process.id, partner))
-}
-
-/// Returns whether the process `id` should leave the partner's resends to an older live process in `all`. The older process
-/// must have announced that it can send to the partner, since it might lack the keys. It must also have the same partner files,
-/// since other files may have an outdated URL.
-fn defers_to_older_process(all: &[Process], id: &str, partner: &str) -> bool {
-    let Some(this) = all.iter().find(|process| process.id == id) else { return false };
-    let sends = process::sends_to(partner);
-    let mut able = all.iter().filter(|other| other.plans.contains_key(&sends) && other.is_alive());
-    able.any(|other| {
-        other.plans.get("partners") == this.plans.get("partners") && (other.started_at, &other.id) < (this.started_at, &this.id)
-    })
 }
 
 /// Loads the stored copies for the resend requests in `first`, and returns the requests that may be sent and their deliveries,
@@ -152,8 +125,6 @@ async fn prepare_batch<'a>(
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use super::*;
 
     /// During a rollout, an old process with an outdated URL must not mark a delivered resend as refused.
@@ -170,30 +141,6 @@ mod tests {
             repository::settle_resends(&mut tx, &[("r", state)]).await.unwrap();
             tx.commit().await.unwrap();
             assert_eq!(store.read("SELECT state FROM partner_resend", &[]).await.unwrap()[0].str(0), expected);
-        }
-    }
-
-    /// Exactly one process must send, even if the oldest cannot use the partner's keys.
-    #[test]
-    fn only_the_oldest_able_process_sends_resends() {
-        let plans = |files: &str, partner: &str| {
-            BTreeMap::from([("partners".to_owned(), files.to_owned()), (process::sends_to(partner), String::new())])
-        };
-        let of =
-            |id: &str, started_at| Process { id: id.to_owned(), plans: plans("same", "bank"), started_at, ..Process::default() };
-        let defers = |first: Process| {
-            let all = [of("a", 2), first];
-            ["b", "a"].map(|id| defers_to_older_process(&all, id, "bank"))
-        };
-        assert_eq!(defers(of("b", 1)), [false, true]);
-        assert_eq!(defers(of("b", 2)), [true, false]);
-        for unable in [
-            Process { ended: true, ..of("b", 1) },
-            Process { silent_ms: process::SILENT_MS, ..of("b", 1) },
-            Process { plans: plans("same", "finance"), ..of("b", 1) },
-            Process { plans: plans("other", "bank"), ..of("b", 1) },
-        ] {
-            assert_eq!(defers(unable), [false, false]);
         }
     }
 }

@@ -5,7 +5,6 @@ use std::{collections::BTreeMap, time::Duration};
 use super::{Category::Process as Processes, Check, Finding};
 use db::process::{self, Process};
 use errors::Code;
-use model::clock;
 use runtime::{catalog::digest, monitor::liveness};
 use settings::{Config, keys::Keys};
 
@@ -13,8 +12,6 @@ use settings::{Config, keys::Keys};
 pub const SILENT_ROLE: Code = Code::new(8292);
 /// A process runs with configuration files that differ from the local ones.
 pub const OTHER_FILES: Code = Code::new(8293);
-/// Several processes have the role `exchange`.
-pub const TWO_EXCHANGES: Code = Code::new(8295);
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -41,22 +38,10 @@ fn judge(processes: &[Process], digests: Option<&BTreeMap<String, String>>) -> V
     });
     let mut findings: Vec<Finding> = missing.collect();
     findings.extend(alive.iter().filter_map(|process| outdated(process, digests?)));
-    findings.extend(exchanges(&alive));
     if findings.is_empty() {
         findings.push(Finding::ok(Processes, format!("{} processes cover all roles and run with these files", alive.len())));
     }
     findings
-}
-
-/// Warns if several processes run the `exchange` role, since they would write the same files to the banks' folders. A process
-/// that has just started is not counted, because it may be replacing a killed one.
-fn exchanges(alive: &[&Process]) -> Option<Finding> {
-    let settled = clock::millis() - process::SILENT_MS;
-    let count = alive.iter().filter(|process| process.covers("exchange") && process.started_at < settled).count();
-    (count > 1).then(|| {
-        let message = format!("{count} processes have the role `exchange`: a bank may get a duplicate or partial file");
-        Finding::warn(Processes, TWO_EXCHANGES, message, "run only one, and start the others as `router` or `api`")
-    })
 }
 
 fn outdated(process: &Process, digests: &BTreeMap<String, String>) -> Option<Finding> {
@@ -89,8 +74,6 @@ mod tests {
         assert_eq!(codes(&[process("all", "new")]), [super::super::NO_PROBLEM]);
         assert_eq!(codes(&[process("adapters", "new")]), [SILENT_ROLE]);
         assert_eq!(codes(&[process("all", "old")]), [OTHER_FILES]);
-        assert_eq!(codes(&[process("all", "new"), process("exchange", "new")]), [TWO_EXCHANGES]);
-        let successor = Process { started_at: clock::millis(), ..process("all", "new") };
-        assert_eq!(codes(&[process("all", "new"), successor]), [super::super::NO_PROBLEM]);
+        assert_eq!(codes(&[process("all", "new"), process("exchange", "new")]), [super::super::NO_PROBLEM]);
     }
 }

@@ -226,6 +226,13 @@ impl Hub {
             sandbox: OnceLock::new(),
         }
     }
+
+    /// Returns this hub with another handle to the same database, such as one that is fenced by a lease.
+    #[must_use]
+    pub fn with_store(&self, store: Store) -> Self {
+        let (registry, agreements) = (Arc::clone(&self.registry), Arc::clone(&self.agreements));
+        Self { store, ..self.with_definitions(self.config.clone(), registry, agreements, self.adapters.clone()) }
+    }
 }
 
 /// Creates the person index, which matches records to persons, for CLI commands that open no full hub. It uses the matching

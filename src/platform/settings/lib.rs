@@ -42,7 +42,7 @@ pub const SYSTEM: &str = "/etc/civilhub";
 pub const ANY_HOST: &str = "*";
 
 /// The roles that a process can be restricted to. By default it runs all of them.
-pub const ROLES: [&str; 5] = ["adapters", "router", "deliver", "exchange", "api"];
+pub const ROLES: [&str; 6] = ["adapters", "router", "supervision", "deliver", "exchange", "api"];
 
 /// The whole configuration; `config/civilhub.toml` describes each key.
 #[derive(Debug, Clone, Deserialize)]

@@ -95,7 +95,7 @@ impl Config {
         let archive = &self.retention.archive;
         let rules = [
             (is_bad_data_path, "hub.data", "a folder path without a leading `~` (use `.` for the working directory)"),
-            (has_unknown_role, "hub.roles", "adapters, router, deliver, exchange, api"),
+            (has_unknown_role, "hub.roles", "adapters, router, supervision, deliver, exchange, api"),
             // The database URL is a string, so a non-UTF-8 path would point to a different directory.
             (self.store.url.is_empty() && self.hub.data.to_str().is_none(), "hub.data", "a path in UTF-8"),
             // This URL appears in every event sent to partners, including any password in it.

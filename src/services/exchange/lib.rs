@@ -105,22 +105,36 @@ pub fn provider_at_url(keys: &Keys, partner: &Partner) -> Result<Option<Arc<dyn 
     open(keys, partner, answers.format.as_str(), endpoint).map(Some).map_err(|faults| faults.into_iter().map(in_file).collect())
 }
 
-/// Sends asset verification queries to the providers (banks and agencies) and collects their answers until cancelled. Each
-/// provider has its own task, so a slow one delays only its own queries. Deadline enforcement and cleanup run alongside.
-pub fn run(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+/// Returns the codes of the asset verification providers that are not reached through a folder. Each needs a [`run_provider`].
+pub fn codes_without_folder(hub: &Hub, providers: &Providers) -> Vec<String> {
+    let has_folder = |code: &str| providers.get(code).is_some_and(|provider| provider.folder().is_some());
+    hub.books().providers.iter().map(|source| source.code().to_owned()).filter(|code| !has_folder(code)).collect()
+}
+
+/// Sends asset verification queries to one provider without a folder and collects its answers until cancelled. `provider` is
+/// `None` if its transport could not be set up.
+pub fn run_provider(
+    hub: Arc<Hub>,
+    code: String,
+    provider: Option<Arc<dyn Provider>>,
+    cancel: CancellationToken,
+) -> BoxFuture<'static, ()> {
+    Box::pin(lane(hub, code, provider, CancellationToken::new(), cancel))
+}
+
+/// Exchanges files with the providers that have a folder, enforces deadlines and cleans up, until cancelled. These belong in one
+/// process, because a deadline may be enforced only after the folders have been read. Each provider has its own task, so a slow
+/// one delays only its own queries.
+pub fn run_folders_and_deadlines(hub: Arc<Hub>, providers: Providers, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(run_within(hub, providers, FIRST_SCAN_TIMEOUT, cancel))
 }
 
 async fn run_within(hub: Arc<Hub>, providers: Providers, scan_timeout: Duration, cancel: CancellationToken) {
     let (mut lanes, mut folders, verification) = (JoinSet::new(), Vec::new(), hub.books());
-    for source in verification.providers.iter() {
-        let provider = providers.get(source.code()).cloned();
-        let (hub, code) = (Arc::clone(&hub), source.code().to_owned());
-        let scanned = CancellationToken::new();
-        if provider.as_ref().is_some_and(|provider| provider.folder().is_some()) {
-            folders.push(scanned.clone());
-        }
-        let begin = move |cancel| lane(Arc::clone(&hub), code.clone(), provider.clone(), scanned.clone(), cancel);
+    for (code, provider) in providers.into_iter().filter(|(_, provider)| provider.folder().is_some()) {
+        let (hub, scanned) = (Arc::clone(&hub), CancellationToken::new());
+        folders.push(scanned.clone());
+        let begin = move |cancel| lane(Arc::clone(&hub), code.clone(), Some(Arc::clone(&provider)), scanned.clone(), cancel);
         lanes.spawn(restart::run(cancel.clone(), begin));
     }
     // Expire nothing until the folders have been read: answers may have arrived in time while the hub was down.

@@ -259,10 +259,6 @@ async fn resend_honours_retry_after() {
     side.post(&format!("/v1/deliveries/{id}/resend"), json!({}), "r").await;
     eventually(Duration::from_secs(20), "it is taken at the second call", async || receiver.calls() == 3).await;
     assert!(began.elapsed() >= Duration::from_secs(3), "{:?}", began.elapsed());
-    // This tells other processes that they need not send it.
-    let (sends, store) = (db::process::sends_to("finance"), &side.running.hub.store);
-    let is_announced = async || db::process::list(store).await.unwrap().iter().any(|process| process.plans.contains_key(&sends));
-    eventually(Duration::from_secs(20), "it says to whom it sends", async || is_announced().await).await;
     // A partner whose file has a webhook URL cannot register another endpoint.
     assert_eq!(side.post("/v1/endpoints", json!({ "url": receiver.url.as_str() }), "moved").await.0, 409);
     side.running.stop().await;
