@@ -6,6 +6,8 @@ use std::{io::IsTerminal, process::ExitCode, time::Duration};
 use super::{Global, output, serve::stop_signal, trace::format_timestamp};
 use runtime::monitor::throughput::{ThroughputReport, compare, take_sample};
 
+const LEASES_PER_LINE: usize = 4;
+
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Print one sample and exit.
@@ -69,6 +71,13 @@ fn draw(report: &ThroughputReport, clear_screen: bool) {
         .iter()
         .map(|line| [line.queue.clone(), line.rate.to_string(), line.messages.to_string(), line.oldest_seconds.to_string()]);
     output::say!("{}", output::table(["queue", "out/s", "messages", "oldest, s"], queues));
+    if !report.processes.is_empty() {
+        let processes = report.processes.iter().map(|owner| {
+            let lines: Vec<String> = owner.leases.chunks(LEASES_PER_LINE).map(|names| names.join(" ")).collect();
+            [owner.role.clone(), owner.host.clone(), owner.pid.to_string(), lines.join("\n")]
+        });
+        output::say!("{}", output::table(["role", "host", "pid", "owns"], processes));
+    }
     let systems = report.systems.iter().filter_map(|line| Some((&line.system, line.paused.as_ref()?)));
     let queues = report.queues.iter().filter_map(|line| Some((&line.queue, line.paused.as_ref()?)));
     let cells = systems

@@ -89,7 +89,25 @@ fn compose(
     ] {
         page = page.with(Part::Board { caption: caption.to_owned(), cards });
     }
+    if viewer.division.is_empty() {
+        page = process_table(lang, page, snapshot);
+    }
     page.with(counties(viewer, snapshot).0)
+}
+
+/// Adds the table of the hub's processes and the work that each owns. Adds nothing for a hub on the embedded bus.
+fn process_table(lang: Lang, page: Page, snapshot: &DashboardSnapshot) -> Page {
+    let processes = snapshot.throughput.processes.iter();
+    let rows: Vec<Vec<Cell>> = processes
+        .map(|owner| {
+            [owner.role.clone(), owner.host.clone(), owner.pid.to_string(), owner.leases.join(", ")].map(Cell::from).into()
+        })
+        .collect();
+    if rows.is_empty() {
+        return page;
+    }
+    let heads = lang.t("角色|主机|进程号|承担的任务", "role|host|pid|owns");
+    page.table_or(lang.t("进程与分工", "Processes"), &heads.split('|').collect::<Vec<_>>(), rows, "")
 }
 
 /// Adds the table of the size and daily growth of the database, the audit log archive and the data lake. Adds nothing if

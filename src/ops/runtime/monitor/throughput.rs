@@ -11,6 +11,7 @@ use db::{
     Error, Store, process,
     repository::{QueueDepth, queue_depths},
 };
+use leases::Owner;
 use ledger::repository::books;
 use model::clock;
 
@@ -51,6 +52,8 @@ pub struct ThroughputReport {
     pub systems: Vec<SystemStats>,
     pub queues: Vec<QueueStats>,
     pub roles: Vec<RoleLiveness>,
+    /// The processes that share the work, each with its leases. Empty on the embedded bus.
+    pub processes: Vec<Owner>,
     /// Seconds since a running process last sampled the queue depths.
     pub seen_seconds: Option<i64>,
     #[serde(skip)]
@@ -79,6 +82,7 @@ pub struct CounterSample {
     dead_letters: DeadLetterCounts,
     queues: BTreeMap<String, QueueDepth>,
     roles: Vec<RoleLiveness>,
+    processes: Vec<Owner>,
     paused: BTreeMap<(PauseTarget, String), Pause>,
 }
 
@@ -98,6 +102,7 @@ pub async fn take_sample(store: &Store, previous: Option<&CounterSample>) -> Res
     sample.queues = queue_depths(store).await?.into_iter().map(|depth| (depth.queue.clone(), depth)).collect();
     // A database that has not been migrated has no process table.
     sample.roles = liveness::roles(&process::list(store).await.unwrap_or_default());
+    sample.processes = leases::owners(store).await?;
     // A database that has not been migrated has no pauses.
     sample.paused = control::load_state(store).await.map(|state| state.paused).unwrap_or_default();
     Ok(sample)
@@ -154,6 +159,7 @@ pub fn compare(before: &CounterSample, now: &CounterSample) -> ThroughputReport 
         systems: systems.into_iter().map(|(system, stats)| SystemStats { system: system.to_owned(), ..stats }).collect(),
         queues: queues.collect(),
         roles: now.roles.clone(),
+        processes: now.processes.clone(),
         letters: now.dead_letters.clone(),
         seen_seconds: now.queues.values().map(|depth| (now.at - depth.at).max(0) / 1000).min(),
     }
