@@ -88,8 +88,14 @@ bench/identity: ## Person matching, compared with Splink (needs: pip install spl
 bench/peers: ## Throughput, compared with Node-RED and FastStream (CIVILHUB_RECORDS; needs a network)
 	scripts/bench/peers.sh
 
-bench/province: ## Rate and memory for a simulated province on PostgreSQL (CIVILHUB_PERSONS)
-	scripts/bench/province.sh
+bench/mix: ## CPU and bytes for all 28 systems on RabbitMQ and PostgreSQL (CIVILHUB_PERSONS; CIVILHUB_OLD compares)
+	scripts/bench/cluster.sh mix
+
+bench/province: ## The mix with 800,000 persons (CIVILHUB_PERSONS)
+	CIVILHUB_PERSONS=$${CIVILHUB_PERSONS:-800000} scripts/bench/cluster.sh mix
+
+bench/scale: ## Rate and CPU of four router processes, compared with one (CIVILHUB_RECORDS)
+	scripts/bench/cluster.sh scale
 
 bench/backfill: ## Latency of live records while a new partner receives 100,000 old ones
 	scripts/bench/backfill.sh

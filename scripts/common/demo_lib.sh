@@ -1,5 +1,5 @@
 # shellcheck shell=bash disable=SC2154
-# A demo that is measured from outside, for `province.sh` and `kills.sh`. They set CIVILHUB_BIN and `folder`, where its data, its
+# A demo that is measured from outside, for `kills.sh`. It sets CIVILHUB_BIN and `folder`, where its data, its
 # `summary` and its `progress` lie.
 
 hub='' peak=0
