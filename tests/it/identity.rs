@@ -65,6 +65,7 @@ mod lists;
 mod model;
 mod properties;
 mod random_updates;
+mod replicas;
 mod scale;
 mod shifted;
 mod zeros;
@@ -161,6 +162,18 @@ on_every_store! {
     standby_router_keeps_its_index_current
     routers_drop_persons_lost_in_a_failover
     known_records_are_recalled_without_the_hot_index
+}
+
+on_every_store! {
+    replicas:
+    several_routers_and_a_restart_give_the_same_persons_as_one_router
+    only_decisions_wait_for_the_lock
+    routers_that_loaded_before_the_lock_see_each_others_decisions
+    router_catches_up_without_reading_statements
+    snapshot_is_followed_by_manual_and_automatic_decisions
+    unusable_snapshot_is_ignored
+    snapshot_survives_a_key_rotation
+    router_notices_that_a_restored_database_reused_its_revision
 }
 
 on_every_store! {

@@ -12,7 +12,7 @@ use super::{
     standard::NormalisedQuery,
     timings::Phase,
 };
-use crate::repository;
+use crate::repository::{self, Reader};
 use db::{Error, Store};
 
 /// The normalised queries of a batch, with the resolutions found so far.
@@ -83,13 +83,15 @@ impl StoreIndex {
         let mut normalised: Vec<NormalisedQuery> =
             batch.iter().map(|query| NormalisedQuery::of(query, &self.context.keys)).collect();
         let clock = self.timings.lap(Phase::Normalise, clock);
-        let mut stored = StoredRecords::read(&self.store, &self.context, &normalised.iter().collect::<Vec<_>>()).await?;
+        let mut stored =
+            StoredRecords::read(Reader::Store(&self.store), &self.context, &normalised.iter().collect::<Vec<_>>()).await?;
         let kept = list_positions::filed_positions(&self.store, &self.context, batch, &normalised, &stored).await?;
         if !kept.is_empty() {
             for (at, replacement) in kept {
                 normalised[at] = replacement;
             }
-            stored = StoredRecords::read(&self.store, &self.context, &normalised.iter().collect::<Vec<_>>()).await?;
+            stored =
+                StoredRecords::read(Reader::Store(&self.store), &self.context, &normalised.iter().collect::<Vec<_>>()).await?;
         }
         let mut found: Vec<Option<Resolution>> =
             normalised.iter().map(|normalised| stored_resolution(&stored, normalised)).collect();

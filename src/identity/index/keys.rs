@@ -36,8 +36,13 @@ pub struct IdentityKeys {
 }
 
 /// All encryption purposes of the index. The purpose is authenticated along with each value.
-pub const PURPOSES: [&str; 4] =
-    [super::match_context::NUMBER, super::match_context::STATEMENT_PURPOSE, super::golden::PROFILE, CHECK];
+pub const PURPOSES: [&str; 5] = [
+    super::match_context::NUMBER,
+    super::match_context::STATEMENT_PURPOSE,
+    super::golden::PROFILE,
+    super::encoding::PURPOSE,
+    CHECK,
+];
 
 impl IdentityKeys {
     /// Creates the person index's HMAC and AES keys from raw bytes. Both must be random and kept for the life of the index.
@@ -89,7 +94,12 @@ impl IdentityKeys {
     /// Encrypts `plain` with AES-256-GCM under a fresh random nonce. `purpose` is authenticated too, so that an encrypted ID
     /// number cannot pass for an encrypted profile.
     pub(super) fn seal(&self, purpose: &str, plain: &str) -> Result<String, db::Error> {
-        self.aes.seal(purpose.as_bytes(), plain.as_bytes()).ok_or_else(|| wrong_key("encrypted"))
+        self.seal_bytes(purpose, plain.as_bytes())
+    }
+
+    /// Like [`Self::seal`], for binary data.
+    pub(super) fn seal_bytes(&self, purpose: &str, plain: &[u8]) -> Result<String, db::Error> {
+        self.aes.seal(purpose.as_bytes(), plain).ok_or_else(|| wrong_key("encrypted"))
     }
 
     /// Checks that these are the database's encryption keys, by decrypting the test values stored there for that purpose, if
@@ -145,9 +155,14 @@ impl IdentityKeys {
 
     /// Decrypts a value from [`Self::seal`], with the current or the previous key.
     pub(super) fn open(&self, purpose: &str, sealed: &str) -> Result<String, db::Error> {
-        let with = |key: &Cipher| key.open(purpose.as_bytes(), sealed);
-        let plain = with(&self.aes).or_else(|| with(self.previous.as_ref()?)).ok_or_else(|| wrong_key("decrypted"))?;
+        let plain = self.open_bytes(purpose, sealed).ok_or_else(|| wrong_key("decrypted"))?;
         String::from_utf8(plain).map_err(|_| wrong_key("decoded"))
+    }
+
+    /// Decrypts a value from [`Self::seal_bytes`]. Returns `None` if neither the current nor the previous key fits.
+    pub(super) fn open_bytes(&self, purpose: &str, sealed: &str) -> Option<Vec<u8>> {
+        let with = |key: &Cipher| key.open(purpose.as_bytes(), sealed);
+        with(&self.aes).or_else(|| with(self.previous.as_ref()?))
     }
 }
 

@@ -14,7 +14,7 @@ use super::{
     batch::Batch,
     batch_types::LinkedRecord,
     match_context::{MatchContext, Statement},
-    memory_index::MemoryIndex,
+    memory_index::{Changed, MemoryIndex},
     number::Class,
     person_state::PersonState,
     remark,
@@ -27,11 +27,12 @@ use crate::linkage::{
     engine::MIN_SHARED_KEYS,
     trailing_zeros::linkable_number,
 };
-use crate::repository;
-use db::{Error, Tx};
+use crate::repository::{self, Reader};
+use db::Error;
+use model::event::PersonKey;
 use person_states::load_states;
 
-pub(super) use person_states::{PAGE, read, read_one};
+pub(super) use person_states::{PAGE, read, read_from, read_one};
 pub(super) use review_decisions::load_cannot_links;
 
 /// Maximum number of candidates loaded per query, best first. Slightly more than are compared, because a link may add new
@@ -41,34 +42,61 @@ const MAX_CANDIDATES: usize = 8;
 /// two ID numbers need more in common to be one citizen's, such as a home or more of the name.
 const SAME_BIRTH_DATE_KEYS: u32 = 3;
 
+/// What the previous [`load`] of the same batch read. The next one reads only what is missing here.
+#[derive(Default)]
+pub(super) struct Preloaded {
+    /// The index position of the person of each stored record.
+    filed: Option<FxHashMap<PersonKey, u32>>,
+    /// The loaded persons. A large batch has more than the cache holds.
+    states: BTreeMap<u32, Arc<PersonState>>,
+}
+
+impl Preloaded {
+    /// Drops whatever has changed since the previous load. Returns whether the stored records of `queries` must be read again.
+    pub(super) fn evict(&mut self, changed: &Changed, queries: &[&NormalisedQuery]) -> bool {
+        self.states.retain(|person, _| !changed.has_person(*person));
+        let are_records_stale = queries.iter().flat_map(|query| query.ids()).any(|id| changed.has_record(id))
+            || self.filed.iter().flat_map(FxHashMap::values).any(|person| changed.has_person(*person));
+        if are_records_stale {
+            self.filed = None;
+        }
+        are_records_stale
+    }
+}
+
 /// Builds the working state for matching a batch of person queries, by loading every person they may refer to: those of their
 /// stored records, holders of their ID numbers, and similar candidates. Also loads the reviewers' earlier decisions about those
 /// persons.
 pub(super) async fn load<'a>(
-    tx: &mut Tx,
+    mut db: Reader<'_>,
     context: &'a MatchContext,
     index: &MemoryIndex,
     queries: &[(&NormalisedQuery, Arc<Statement>)],
     stored: &StoredRecords,
+    preloaded: &mut Preloaded,
 ) -> Result<Batch<'a>, Error> {
     let mut statements = distinct_statements(context, queries, stored);
-    let filed = stored.persons(tx).await?;
+    let filed = match preloaded.filed.take() {
+        Some(filed) => filed,
+        None => stored.persons(db.by_ref()).await?,
+    };
     let mut persons: BTreeSet<u32> = filed.values().map(|person| index.root(*person)).collect();
     persons.extend(queries.iter().filter_map(|(queries, _)| index.holder(&queries.evidence()?.hash)));
     let mut states = BTreeMap::new();
-    load_states(tx, context, index, persons, &mut states).await?;
+    load_states(db.by_ref(), context, index, &preloaded.states, persons, &mut states).await?;
     statements.extend(disputed(index, &statements, &states));
     let near = neighbours(index, &statements, &states);
-    load_states(tx, context, index, near, &mut states).await?;
+    load_states(db.by_ref(), context, index, &preloaded.states, near, &mut states).await?;
     // A number ending in 000 links only if no twin has it too, so load everyone who gives it.
     let (crowded, others): (Vec<u64>, Vec<u64>) =
         zero_numbers(&context.rules, &statements, &states).into_iter().partition(|number| index.is_crowded(*number));
-    load_states(tx, context, index, index.persons_with_numbers(others.into_iter()), &mut states).await?;
+    load_states(db.by_ref(), context, index, &preloaded.states, index.persons_with_numbers(others.into_iter()), &mut states)
+        .await?;
     let mut batch = Batch::new(context, index.last);
     batch.engine.crowded.extend(crowded);
     // Add persons oldest first, because the older one keeps the key in a merge.
     let numbers: FxHashMap<u32, PersonNo> =
-        states.into_iter().map(|(person, state)| (person, batch.add_person(PersonState::clone(&state)))).collect();
+        states.iter().map(|(person, state)| (*person, batch.add_person(PersonState::clone(state)))).collect();
     let at = |person: u32| numbers.get(&index.root(person)).copied();
     index_loaded_persons(&mut batch, index, &statements, at);
     for (queries, _) in queries {
@@ -85,21 +113,22 @@ pub(super) async fn load<'a>(
             batch.by_reference.insert(reference.clone(), linked);
         }
     }
+    *preloaded = Preloaded { filed: Some(filed), states };
     batch.count_names(queries.iter().map(|(_, statement)| &**statement), &index.names);
     batch.record_member_names(queries.iter().map(|(queries, _)| *queries));
-    load_surnames(tx, &mut batch, &statements).await?;
+    load_surnames(db.by_ref(), &mut batch, &statements).await?;
     let by_key = batch.states.iter().map(|state| state.key.as_str()).zip(0..).collect();
-    load_cannot_links(tx, &mut batch.engine, &by_key).await?;
-    review_decisions::load_rejected_numbers(tx, context, &mut batch, queries).await?;
+    load_cannot_links(db.by_ref(), &mut batch.engine, &by_key).await?;
+    review_decisions::load_rejected_numbers(db, context, &mut batch, queries).await?;
     Ok(batch)
 }
 
 /// Loads into `batch` the surnames already seen with the resident ID numbers that its records give but do not own, to detect
 /// numbers that many persons share.
-async fn load_surnames(tx: &mut Tx, batch: &mut Batch<'_>, statements: &[Arc<Statement>]) -> Result<(), Error> {
+async fn load_surnames(db: Reader<'_>, batch: &mut Batch<'_>, statements: &[Arc<Statement>]) -> Result<(), Error> {
     let numbers = batch.track_unowned_numbers(statements.iter().map(|statement| &**statement));
     if !numbers.is_empty() {
-        for seen in repository::number_surnames(tx, &numbers).await? {
+        for seen in repository::number_surnames(db, &numbers).await? {
             batch.add_surname(&seen.number_hash, &seen.surname);
         }
     }

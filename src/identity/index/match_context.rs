@@ -1,7 +1,7 @@
 //! The matching context of the index: rules, weights, keys and a cache of parsed statements. A statement is the set of
 //! attributes that a record gives for a person.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use moka::{policy::EvictionPolicy, sync::Cache};
 
@@ -16,7 +16,7 @@ use crate::linkage::{
     value::{Kind, Value, hash},
 };
 use errors::Fault;
-use model::event::PersonKey;
+use model::{china::division, event::PersonKey};
 
 /// Capacity of the parsed statement cache, about 10 MB when full. Statements are immutable, so other routers never invalidate
 /// an entry.
@@ -75,6 +75,7 @@ pub(super) struct MatchContext {
     pub(super) rules: Rules,
     pub(super) weights: Weights,
     pub(super) keys: IdentityKeys,
+    fingerprint: OnceLock<String>,
     /// Index of the field whose term frequencies are counted.
     pub(super) counted_field: Option<usize>,
     /// Index of the ID number field.
@@ -90,7 +91,23 @@ impl MatchContext {
         let counted = rules.fields.iter().position(|field| field.terms);
         let number = rules.of_kind(Kind::Number);
         let cache = Cache::builder().max_capacity(CACHE_CAPACITY).eviction_policy(EvictionPolicy::lru()).build();
-        Ok(Self { rules, weights, keys, counted_field: counted, number, cache })
+        Ok(Self { rules, weights, keys, fingerprint: OnceLock::new(), counted_field: counted, number, cache })
+    }
+
+    /// Returns a digest of the build, the model, the hashing key and the divisions that the operator added, which change how
+    /// addresses are read. Snapshots and deltas with another fingerprint are ignored.
+    pub(super) fn fingerprint(&self) -> &str {
+        self.fingerprint.get_or_init(|| {
+            // The blocking keys of a sample also reveal a change in the libraries that hash and transliterate.
+            let sample = self.index_entry_of(&self.record_of(&RawAttributes {
+                name: Some("曾乐乐".to_owned()),
+                birth_date: Some("1970-01-01".to_owned()),
+                ..RawAttributes::default()
+            }));
+            let added: Vec<_> = division::all().into_iter().filter(|division| division.kind == "added").collect();
+            let parts = [env!("INDEX_SOURCE_DIGEST"), self.weights.version.as_str(), &format!("{:?} {added:?}", sample.keys)];
+            hex::encode(&self.keys.hash(b"fingerprint", &parts)[..16])
+        })
     }
 
     /// Creates an empty linking engine.

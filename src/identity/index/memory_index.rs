@@ -1,29 +1,26 @@
 //! The in-memory candidate index of each router, which finds persons by blocking key and ID number.
 //!
-//! It is a cache built from the statements in the database. After a commit it applies this router's decisions. Before a decision
-//! it catches up on those of other processes ([`MemoryIndex::revision`]). Full statements are cached only for recently used
-//! persons. The others are reloaded on demand.
+//! It is a cache, loaded from a snapshot or built from the statements in the database. After a commit it applies this router's
+//! decisions. Before a decision it catches up on those of other processes ([`MemoryIndex::revision`]). Full statements are cached
+//! only for recently used persons. The others are reloaded on demand.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+mod delta;
+mod sections;
+
+use std::{collections::BTreeSet, sync::Arc};
 
 use moka::{policy::EvictionPolicy, sync::Cache};
 use rustc_hash::FxHashMap;
 
-use super::{
-    batch::Batch,
-    match_context::{IndexEntry, Statement},
-    number::Class,
-    person_state::PersonState,
-    sound::PhoneticDigest,
-};
+use super::{match_context::IndexEntry, person_state::PersonState, sound::PhoneticDigest};
 use crate::linkage::{
-    PersonNo, Rules,
+    Rules,
     blocks::{BlockingIndex, RankedCandidate, Ranking},
     trailing_zeros::PLACEHOLDER_PERSONS,
 };
+use crate::repository;
+
+pub(super) use delta::Changed;
 
 /// Capacity of the person cache, counted as persons plus statements. About 20 MB when full.
 ///
@@ -34,6 +31,8 @@ const CACHE_CAPACITY: u64 = 20_000;
 pub(super) struct MemoryIndex {
     /// The decision counter up to which the index is current. `None` before the first load.
     pub(super) revision: Option<i64>,
+    /// The ID of the delta that led to this revision. 0 if the revision was read from the tables.
+    pub(super) delta_id: i64,
     pub(super) blocks: BlockingIndex,
     /// The holder of each ID number, by shortened hash.
     holders: FxHashMap<[u8; 12], u32>,
@@ -65,6 +64,7 @@ impl MemoryIndex {
         let weight = |_: &u32, state: &Arc<PersonState>| u32::try_from(1 + state.statements.len()).unwrap_or(u32::MAX);
         Self {
             revision: None,
+            delta_id: 0,
             blocks: BlockingIndex::new(rules.decide.block),
             holders: FxHashMap::default(),
             zero_numbers: FxHashMap::default(),
@@ -156,7 +156,7 @@ impl MemoryIndex {
     pub(super) fn update_person(&mut self, state: &Arc<PersonState>) {
         let person = seq_index(state.seq);
         self.redirects.remove(&person);
-        self.index_statements(person, state.statements.iter().map(|sourced| &*sourced.statement));
+        state.statements.iter().for_each(|sourced| self.put(&sourced.statement.index_entry, person));
         self.reindex_numbers(state);
         self.last = self.last.max(state.seq);
         self.cache_person(state);
@@ -170,12 +170,8 @@ impl MemoryIndex {
         }
     }
 
-    /// Adds the person at this index position under the blocking keys of `statements` (the attributes of their source records),
-    /// so that similar records find the person as a candidate.
-    pub(super) fn index_statements<'s>(&mut self, person: u32, statements: impl Iterator<Item = &'s Statement>) {
-        statements.for_each(|statement| self.put(&statement.index_entry, person));
-    }
-
+    /// Adds the person at this index position under the blocking keys of a statement, so that similar records find the person
+    /// as a candidate.
     pub(super) fn put(&mut self, entry: &IndexEntry, person: u32) {
         entry.keys.iter().for_each(|key| self.blocks.put(*key, person));
         if let Some(number) = entry.zero_number {
@@ -187,7 +183,11 @@ impl MemoryIndex {
     }
 
     pub(super) fn set_holder(&mut self, hash: &str, person: u32, is_strong: bool) {
-        self.holders.insert(short_hash(hash), person);
+        self.set_short_holder(short_hash(hash), person, is_strong);
+    }
+
+    fn set_short_holder(&mut self, hash: [u8; 12], person: u32, is_strong: bool) {
+        self.holders.insert(hash, person);
         self.summary_mut(person).is_numbered |= is_strong;
     }
 
@@ -203,52 +203,21 @@ impl MemoryIndex {
         self.last = self.last.max(i64::from(old));
     }
 
-    /// Updates the in-memory index with the links, merges and ID number changes of a committed batch of match decisions.
-    /// `revision` is the database's count of identity decisions after the commit.
-    pub(super) fn apply_batch(&mut self, batch: &Batch<'_>, rules: &Rules, revision: i64) {
-        let at = |person: PersonNo| seq_index(batch.person(person).seq);
-        for (person, number, _) in &batch.numbers {
-            self.set_holder(&number.hash, at(*person), number.class == Class::Strong);
-        }
-        batch.transfers.iter().flat_map(|(_, two)| two).for_each(|person| self.reindex_numbers(batch.person(*person)));
-        // Evict the persons of updated records, so that their statements are reloaded from the database.
-        let mut stale: BTreeSet<u32> = batch.links.iter().filter(|link| link.is_known).map(|link| at(link.person)).collect();
-        for moved in &batch.moves {
-            self.index_statements(at(moved.to), std::iter::once(&*moved.statement));
-            stale.extend([at(moved.from), at(moved.to)]);
-        }
-        // A statement may have arrived and moved away within the batch. Other routers index it from the moved statements, so
-        // do the same.
-        for moved in batch.moves_of_stored_persons() {
-            self.index_statements(at(moved.from), std::iter::once(&*moved.statement));
-        }
-        for link in &batch.links {
-            self.index_statements(at(link.person), std::iter::once(&*link.statement));
-        }
-        let mut survivors = BTreeSet::new();
-        for (retired, _) in batch.merges.iter().filter(|(retired, _)| !batch.states[*retired as usize].is_new) {
-            self.redirect(seq_index(batch.states[*retired as usize].seq), at(*retired));
-            if survivors.insert(at(*retired)) {
-                self.index_statements(at(*retired), batch.person(*retired).statements.iter().map(|sourced| &*sourced.statement));
-            }
-        }
-        let touched: BTreeMap<u32, &PersonState> =
-            batch.touched.iter().map(|person| (at(*person), batch.person(*person))).collect();
-        for (person, state) in touched {
-            if stale.contains(&person) {
-                self.states.invalidate(&person);
-            } else {
-                let mut state = PersonState { is_new: false, ..state.clone() };
-                state.rebuild_profile(rules);
-                self.states.insert(person, Arc::new(state));
-            }
-        }
-        for (_, name) in batch.links.iter().filter_map(|link| link.statement.name) {
-            *self.names.entry(name).or_default() += 1;
-            *self.names.entry(0).or_default() += 1;
-        }
-        self.last = self.last.max(batch.last);
-        self.revision = Some(revision);
+    pub(super) fn set_name_count(&mut self, name: &repository::NameCount) {
+        self.names.insert(name.hash, u32::try_from(name.records).unwrap_or(u32::MAX));
+    }
+
+    /// Returns the number of record versions with a name plus the number of decisions. Its growth measures the work of a
+    /// catch-up.
+    pub(super) fn changes(&self) -> i64 {
+        i64::from(self.names.get(&0).copied().unwrap_or_default()) + self.revision.unwrap_or_default()
+    }
+
+    /// Returns whether the index has decisions that the database has lost, as after a restore or a failover to a lagging
+    /// standby. The database is then either behind, or has used the index's revision for another batch.
+    pub(super) fn has_diverged(&self, head: &repository::Head) -> bool {
+        let is_other_batch = self.delta_id != 0 && head.delta_id != 0 && self.delta_id != head.delta_id;
+        is_other_batch || self.revision.is_some_and(|applied| applied > head.revision)
     }
 
     /// Estimates the memory of the index in bytes, without the cache of person states.

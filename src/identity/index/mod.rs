@@ -18,13 +18,16 @@
 //! ```
 //!
 //! Keys are committed before they are returned. They are derived from the first record of the person, so retrying a batch
-//! after a crash is idempotent. Several routers can run concurrently, and a lock serialises their decisions.
+//! after a crash is idempotent. Several routers can run concurrently, and a lock serialises their decisions. They
+//! load candidates before taking it, and learn of each other's decisions through deltas (docs/adr/038).
 
 mod batch;
 mod batch_types;
+mod catch_up;
 mod cleared_numbers;
 mod decision_lock;
 pub mod dry_run;
+mod encoding;
 pub mod explain;
 mod fast_path;
 mod find;
@@ -45,6 +48,7 @@ mod remark;
 pub mod review;
 mod review_dedup;
 pub mod shared;
+mod snapshot;
 mod sound;
 mod source_records;
 pub mod standard;

@@ -1,33 +1,31 @@
-//! Builds the in-memory index from the database when a router starts, and catches it up before each decision.
+//! Loads the in-memory index when a router starts, and keeps it current.
 
 use std::sync::atomic::Ordering;
 
 use tokio::sync::MutexGuard;
 
 use super::{
-    StoreIndex, load,
+    StoreIndex,
+    catch_up::{REVISIONS_PER_STEP, catch_up},
     match_context::MatchContext,
     memory_index::{MemoryIndex, seq_index},
     number::Class,
+    snapshot,
     standard::NormalisedQuery,
 };
-use crate::repository;
+use crate::repository::{self, Reader};
 use db::{Error, Store, Tx};
 
-/// Number of other processes' decisions that are applied in one step.
-const REVISIONS_PER_STEP: i64 = 32;
-
 impl StoreIndex {
-    /// Builds the in-memory index from the database. Call it before first use, or the first batch waits for it. `progress`
-    /// receives the number of records done and the total.
+    /// Loads the in-memory index from its snapshot, or else builds it from the tables. Call it before first use, or the first
+    /// batch waits for it. During a build, `progress` receives the number of records done and the total.
     ///
     /// # Errors
     /// The cryptographic keys do not match, or the database failed.
     pub async fn prepare(&self, progress: &(dyn Fn(u64, u64) + Send + Sync)) -> Result<(), Error> {
         self.keys_checked.get_or_try_init(|| self.check_keys()).await?;
         self.is_preparing.store(true, Ordering::Relaxed);
-        drop(self.lock_memory_index(progress).await?);
-        self.refresh().await?;
+        self.bring_up_to_date(&mut *self.memory.lock().await, progress).await?;
         self.is_preparing.store(false, Ordering::Relaxed);
         Ok(())
     }
@@ -40,30 +38,44 @@ impl StoreIndex {
     /// The database failed.
     pub async fn refresh(&self) -> Result<(), Error> {
         let Ok(mut index) = self.memory.try_lock() else { return Ok(()) };
-        let revision = repository::current_revision(&self.store).await?;
-        if forget_if_ahead(&self.context, &mut index, revision) {
-            drop(index);
-            return self.lock_memory_index(&|_, _| {}).await.map(drop);
-        }
-        if index.revision.is_some_and(|applied| applied < revision) {
-            catch_up(&mut self.store.begin().await?, &self.context, &mut index, revision).await?;
-            self.bytes.store(index.bytes(), Ordering::Relaxed);
-        }
-        Ok(())
+        self.bring_up_to_date(&mut index, &|_, _| {}).await
     }
 
-    /// Locks the in-memory person index, first building it from the database if necessary. During a build, `progress` receives
-    /// the number of source records done and the total.
-    pub(super) async fn lock_memory_index(
-        &self,
-        progress: &(dyn Fn(u64, u64) + Send + Sync),
-    ) -> Result<MutexGuard<'_, MemoryIndex>, Error> {
+    /// Locks the in-memory person index, first loading it if necessary.
+    pub(super) async fn lock_memory_index(&self) -> Result<MutexGuard<'_, MemoryIndex>, Error> {
         let mut index = self.memory.lock().await;
         if index.revision.is_none() {
-            *index = build(&self.store, &self.context, progress).await?;
-            self.bytes.store(index.bytes(), Ordering::Relaxed);
+            self.bring_up_to_date(&mut index, &|_, _| {}).await?;
         }
         Ok(index)
+    }
+
+    /// Loads the in-memory index if necessary and catches it up, outside any transaction. A long catch-up is repeated while the
+    /// backlog shrinks, so that little remains to do under the decision lock.
+    pub(super) async fn bring_up_to_date(
+        &self,
+        index: &mut MemoryIndex,
+        progress: &(dyn Fn(u64, u64) + Send + Sync),
+    ) -> Result<(), Error> {
+        let (store, context) = (&self.store, &*self.context);
+        let mut previous_backlog = i64::MAX;
+        loop {
+            let Some(applied) = index.revision else {
+                Box::pin(load(store, context, index, progress)).await?;
+                continue;
+            };
+            let head = repository::head(store, applied).await?;
+            if forget_if_diverged(context, index, &head) {
+                continue;
+            }
+            catch_up(Reader::Store(store), context, index, head.revision).await?;
+            self.bytes.store(index.bytes(), Ordering::Relaxed);
+            let backlog = head.revision - applied;
+            if backlog <= REVISIONS_PER_STEP || backlog >= previous_backlog {
+                return Ok(());
+            }
+            previous_backlog = backlog;
+        }
     }
 
     /// Returns whether the initial load of the in-memory person index has started and not yet succeeded.
@@ -82,6 +94,20 @@ impl StoreIndex {
         let index = self.memory.lock().await;
         index.bytes() / usize::try_from(index.last).unwrap_or_default().max(1)
     }
+}
+
+/// Replaces `index` with the snapshot, or with an index built from the tables if there is no usable snapshot.
+async fn load(
+    store: &Store,
+    context: &MatchContext,
+    index: &mut MemoryIndex,
+    progress: &(dyn Fn(u64, u64) + Send + Sync),
+) -> Result<(), Error> {
+    *index = match snapshot::load(store, context).await? {
+        Some(snapshot) => *snapshot,
+        None => build(store, context, progress).await?,
+    };
+    Ok(())
 }
 
 /// Builds the in-memory person index from the database without a lock. Concurrent changes are applied later, because the index
@@ -115,7 +141,7 @@ async fn build(store: &Store, context: &MatchContext, progress: &(dyn Fn(u64, u6
     })
     .await?;
     repository::scan_redirects(store, |redirect| index.redirect(seq_index(redirect.old), seq_index(redirect.new))).await?;
-    repository::scan_name_counts(store, |name| set_name_count(&mut index, &name)).await?;
+    repository::scan_name_counts(store, |name| index.set_name_count(&name)).await?;
     index.revision = Some(revision);
     Ok(index)
 }
@@ -130,60 +156,15 @@ pub(super) async fn of_holders(tx: &mut Tx, context: &MatchContext, queries: &[&
     Ok(index)
 }
 
-/// Clears the in-memory person index if it is ahead of the database's `revision`, as after a failover to a lagging standby.
-/// Returns whether it did.
+/// Clears the in-memory person index if it has decisions that the database has lost. Returns whether it did.
 ///
 /// Otherwise the index would return persons who do not exist, and map ID numbers to index positions that other persons get
 /// next.
-pub(super) fn forget_if_ahead(context: &MatchContext, index: &mut MemoryIndex, revision: i64) -> bool {
-    let is_ahead = index.revision.is_some_and(|applied| applied > revision);
-    if is_ahead {
+pub(super) fn forget_if_diverged(context: &MatchContext, index: &mut MemoryIndex, head: &repository::Head) -> bool {
+    let has_diverged = index.has_diverged(head);
+    if has_diverged {
         tracing::error!("the database has lost identity decisions, rebuilding the in-memory person index");
         *index = MemoryIndex::new(&context.rules);
     }
-    is_ahead
-}
-
-/// Updates the in-memory person index with the changes that other processes stored, up to `revision` (the database's count of
-/// identity decisions). A person who changed again after that is updated by a later call.
-pub(super) async fn catch_up(tx: &mut Tx, context: &MatchContext, index: &mut MemoryIndex, revision: i64) -> Result<(), Error> {
-    let Some(mut applied) = index.revision.filter(|applied| *applied != revision) else { return Ok(()) };
-    while applied < revision {
-        let next = revision.min(applied + REVISIONS_PER_STEP);
-        apply_changes(tx, context, index, applied, next).await?;
-        applied = next;
-    }
-    index.revision = Some(revision);
-    Ok(())
-}
-
-async fn apply_changes(
-    tx: &mut Tx,
-    context: &MatchContext,
-    index: &mut MemoryIndex,
-    after: i64,
-    until: i64,
-) -> Result<(), Error> {
-    let mut active = Vec::new();
-    for row in repository::persons_changed_between(tx, after, until).await? {
-        match row.merged_into {
-            0 => active.push(seq_index(row.seq)),
-            new => index.redirect(seq_index(row.seq), seq_index(new)),
-        }
-    }
-    for page in active.chunks(load::PAGE) {
-        load::read(tx, context, page).await?.iter().for_each(|state| index.update_person(state));
-    }
-    repository::numbers_released_between(tx, after, until).await?.iter().for_each(|hash| index.release(hash));
-    for moved in repository::statements_moved_between(tx, after, until).await? {
-        index.put(&context.open_index_entry(&moved.sealed)?, seq_index(moved.seq));
-    }
-    for name in repository::name_counts_changed_between(tx, after, until).await? {
-        set_name_count(index, &name);
-    }
-    Ok(())
-}
-
-fn set_name_count(index: &mut MemoryIndex, name: &repository::NameCount) {
-    index.names.insert(name.hash, u32::try_from(name.records).unwrap_or(u32::MAX));
+    has_diverged
 }

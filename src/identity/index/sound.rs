@@ -21,6 +21,14 @@ impl PhoneticDigest {
         }
     }
 
+    pub(super) fn to_bytes(self) -> [u8; 2] {
+        self.0.to_le_bytes()
+    }
+
+    pub(super) fn from_bytes(bytes: [u8; 2]) -> Self {
+        Self(u16::from_le_bytes(bytes))
+    }
+
     /// Combines the phonetic digests of two names of one person. A missing name is ignored, and two different digests give
     /// `ANY`, which matches every name.
     pub(super) fn and(self, other: Self) -> Self {

@@ -13,7 +13,7 @@ use super::{
     standard::{NormalisedQuery, RawAttributes},
 };
 use crate::repository::{self, Reader};
-use db::{Error, Store, Tx};
+use db::{Error, Store};
 use model::event::PersonKey;
 
 /// Record IDs, each with one query that names it. Sorted in database index order, so that each index page is read once.
@@ -37,32 +37,22 @@ pub(super) struct StoredRecords {
 }
 
 impl StoredRecords {
-    /// Reads the source records that the person match queries refer to, with their linked persons and attributes, without
-    /// taking a lock. Records that are not stored yet are omitted.
-    pub(super) async fn read(store: &Store, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
+    /// Reads the source records that the person match queries refer to, with their linked persons and attributes. Records that
+    /// are not stored yet are omitted.
+    pub(super) async fn read(mut db: Reader<'_>, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
         let references = references(queries);
-        let mut stored = Self::look_up(Reader::Store(store), &references, context).await?;
+        let mut stored = Self::look_up(db.by_ref(), &references, context).await?;
         if let Some(names) = stored.other_names(queries) {
-            stored.add(Self::look_up(Reader::Store(store), &names, context).await?);
-        }
-        Ok(stored)
-    }
-
-    /// Reads the source records that the person match queries refer to, inside the transaction that decides the matches.
-    pub(super) async fn read_again(tx: &mut Tx, context: &MatchContext, queries: &[&NormalisedQuery]) -> Result<Self, Error> {
-        let references = references(queries);
-        let mut stored = Self::look_up(Reader::Tx(tx), &references, context).await?;
-        if let Some(names) = stored.other_names(queries) {
-            stored.add(Self::look_up(Reader::Tx(tx), &names, context).await?);
+            stored.add(Self::look_up(db, &names, context).await?);
         }
         Ok(stored)
     }
 
     /// Maps the key of each person that these source records are linked to, to that person's position in the in-memory person
     /// index.
-    pub(super) async fn persons(&self, tx: &mut Tx) -> Result<FxHashMap<PersonKey, u32>, Error> {
+    pub(super) async fn persons(&self, db: Reader<'_>) -> Result<FxHashMap<PersonKey, u32>, Error> {
         let keys: BTreeSet<&PersonKey> = self.by_reference.values().map(|stored| &stored.key).collect();
-        let rows = if keys.is_empty() { Vec::new() } else { repository::person_seqs(tx, keys.into_iter().collect()).await? };
+        let rows = if keys.is_empty() { Vec::new() } else { repository::person_seqs(db, keys.into_iter().collect()).await? };
         Ok(rows.into_iter().map(|person| (person.key, seq_index(person.seq))).collect())
     }
 

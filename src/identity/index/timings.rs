@@ -14,7 +14,7 @@ pub enum Phase {
     Lookup,
     /// Waiting for the decision lock.
     Wait,
-    /// Loading the candidates.
+    /// Catching up and loading the candidates, before and under the decision lock.
     Load,
     /// Comparing and deciding.
     Decide,

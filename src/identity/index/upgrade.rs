@@ -9,13 +9,18 @@ use std::{
 };
 
 use super::{
-    StoreIndex, decision_lock, load,
+    StoreIndex,
+    catch_up::catch_up,
+    decision_lock, load,
     match_context::MatchContext,
     memory_index::{MemoryIndex, seq_index},
     person_state::PersonState,
-    prepare, write, zero_numbers,
+    write, zero_numbers,
 };
-use crate::{linkage::PersonNo, repository};
+use crate::{
+    linkage::PersonNo,
+    repository::{self, Reader},
+};
 use db::{Error, Store, Tx};
 
 /// Number of ID numbers that are processed in one transaction.
@@ -59,10 +64,10 @@ pub async fn index_zero_numbers(index: &StoreIndex) -> Result<(), Error> {
     for page in unindexed_numbers(store, &memory).await?.chunks(PAGE) {
         let mut tx = store.begin().await?;
         let revision = repository::lock_decisions(&mut tx).await?;
-        if prepare::forget_if_ahead(context, &mut memory, revision) {
+        if memory.revision > Some(revision) {
             return Err(Error::Conflict("the database is behind the in-memory person index".to_owned()));
         }
-        prepare::catch_up(&mut tx, context, &mut memory, revision).await?;
+        catch_up(Reader::Tx(&mut tx), context, &mut memory, revision).await?;
         merge_and_index(&mut tx, context, &memory, page).await?;
         tx.commit().await?;
     }
@@ -152,7 +157,7 @@ async fn find_merges<'s>(
     let mut engine = context.engine();
     let by_key: BTreeMap<&str, PersonNo> =
         states.iter().map(|state| (state.key.as_str(), engine.add_stored_person(state.to_engine_person()))).collect();
-    load::load_cannot_links(tx, &mut engine, &by_key).await?;
+    load::load_cannot_links(Reader::Tx(tx), &mut engine, &by_key).await?;
     numbers.iter().for_each(|number| engine.merge_by_zero_number(*number));
     let retired = by_key.into_values().filter(|person| engine.root(*person) != *person);
     Ok(retired.map(|person| [&*states[person as usize], &*states[engine.root(person) as usize]]).collect())

@@ -14,11 +14,10 @@ use db::{Error, Rows, Tx};
 
 pub(super) use rows::{NewReviewTask, golden_rows, review_id};
 
-/// Writes the persons, record links, merges and review tasks decided in a batch, and increments the database's count of
-/// identity decisions. Does not commit.
+/// Writes the persons, record links, merges and review tasks decided in a batch. The transaction must hold the decision
+/// lock and have incremented the revision. Does not commit.
 pub(super) async fn write(tx: &mut Tx, batch: &mut Batch<'_>, context: &MatchContext) -> Result<(), Error> {
     assign_sequence_numbers(batch);
-    repository::lock_and_increment(tx).await?;
     let (batch, now) = (&*batch, batch.now);
     repository::insert_persons(tx, &rows::persons(batch, context, true)?, now).await?;
     repository::update_profiles(tx, &rows::persons(batch, context, false)?).await?;

@@ -2,7 +2,7 @@
 
 use smallvec::SmallVec;
 
-use super::table::{EMPTY_ENTRY, Table};
+use super::table::{EMPTY_ENTRY, SHARDS, Table};
 
 /// Tags of table entries. A value below `PAIR` is a person. From `PAIR` it is an index into `pairs`, and from `LIST` an index
 /// into `lists`.
@@ -29,6 +29,9 @@ pub struct BlockingIndex {
 }
 
 impl BlockingIndex {
+    /// The number of shards that the keys are spread over.
+    pub const SHARDS: usize = SHARDS;
+
     pub fn new(max_per_key: usize) -> Self {
         Self { max_per_key, ..Self::default() }
     }
@@ -123,6 +126,16 @@ impl BlockingIndex {
             }
         }
         ranked.sort_unstable_by_key(|candidate| (u64::from(u32::MAX - candidate.weight) << 32) | u64::from(candidate.person));
+    }
+
+    /// Iterates over the blocking keys of one shard in ascending order, with their persons.
+    pub fn shard(&self, shard: usize) -> impl Iterator<Item = (u64, &[u32])> {
+        self.entries.shard(shard).map(|(key, entry)| (key, self.persons(entry)))
+    }
+
+    /// Makes room for this many keys in a shard. Call it before adding the keys that [`Self::shard`] returned.
+    pub fn reserve(&mut self, shard: usize, keys: usize) {
+        self.entries.reserve(shard, keys);
     }
 
     /// Estimates the memory of the tables in bytes.

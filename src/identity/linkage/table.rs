@@ -8,7 +8,7 @@
 /// The entry value that marks an empty slot.
 pub const EMPTY_ENTRY: u32 = u32::MAX;
 /// Number of shards in a table.
-const SHARDS: usize = 64;
+pub const SHARDS: usize = 64;
 /// Minimum number of buckets that a shard grows by, and the spare capacity after its last bucket.
 const STEP: usize = 32;
 
@@ -73,6 +73,22 @@ impl Table {
     /// Iterates over all entries in arbitrary order.
     pub fn entries(&self) -> impl Iterator<Item = &u32> {
         self.0.iter().flat_map(|shard| &shard.slots).map(|slot| &slot.entry).filter(|entry| **entry != EMPTY_ENTRY)
+    }
+
+    /// Iterates over the keys of one shard in ascending order, with their entries. The keys have only the bits that the table
+    /// stores.
+    pub fn shard(&self, shard: usize) -> impl Iterator<Item = (u64, &u32)> {
+        let filled = self.0[shard].slots.iter().filter(|slot| slot.entry != EMPTY_ENTRY);
+        filled.map(move |slot| (((shard as u64) << 32) | u64::from(slot.low), &slot.entry))
+    }
+
+    /// Grows a shard until it has room for this many keys. Without that, keys that arrive in ascending order would all fall
+    /// into the first buckets.
+    pub fn reserve(&mut self, shard: usize, keys: usize) {
+        let shard = &mut self.0[shard];
+        while keys * 7 > shard.buckets * 6 {
+            shard.grow();
+        }
     }
 
     pub fn bytes(&self) -> usize {

@@ -12,6 +12,14 @@ pub(crate) enum Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
+    /// Borrows the connection for one query, so that it can be used again afterwards.
+    pub(crate) fn by_ref(&mut self) -> Reader<'_> {
+        match self {
+            Self::Store(store) => Reader::Store(store),
+            Self::Tx(tx) => Reader::Tx(tx),
+        }
+    }
+
     pub(super) fn read(self, sql: &'a str, args: &'a [Arg]) -> Pending<'a, Vec<Row>> {
         match self {
             Self::Store(store) => store.read(sql, args),

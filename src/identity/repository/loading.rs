@@ -291,32 +291,32 @@ pub(crate) async fn scan_name_counts(store: &Store, mut act: impl FnMut(NameCoun
 
 /// Returns the persons changed in the person index revisions after `after`, up to and including `until`. A merged person comes
 /// with the person they were merged into.
-pub(crate) async fn persons_changed_between(tx: &mut Tx, after: i64, until: i64) -> Result<Vec<ChangedSeq>, Error> {
+pub(crate) async fn persons_changed_between(reader: Reader<'_>, after: i64, until: i64) -> Result<Vec<ChangedSeq>, Error> {
     let sql = "SELECT p.seq, n.seq FROM person p LEFT JOIN person_redirect r ON r.old_key = p.person_key \
          LEFT JOIN person n ON n.person_key = r.new_key WHERE p.turn > $1 AND p.turn <= $2 ORDER BY p.seq";
-    tx.read(sql, &[after.into(), until.into()]).await.map(all)
+    reader.read(sql, &[after.into(), until.into()]).await.map(all)
 }
 
 /// Returns the hashes of the ID numbers that nobody holds now, and that were taken from persons changed in the index revisions
 /// after `after`, up to and including `until`.
-pub(crate) async fn numbers_released_between(tx: &mut Tx, after: i64, until: i64) -> Result<Vec<String>, Error> {
+pub(crate) async fn numbers_released_between(reader: Reader<'_>, after: i64, until: i64) -> Result<Vec<String>, Error> {
     let sql = "SELECT i.number_hash FROM person p CROSS JOIN person_identifier i \
          WHERE p.turn > $1 AND p.turn <= $2 AND i.person_key = p.person_key AND i.active = 0 \
          AND NOT EXISTS (SELECT 1 FROM person_identifier held WHERE held.number_hash = i.number_hash AND held.active = 1)";
-    tx.read(sql, &[after.into(), until.into()]).await.map(all)
+    reader.read(sql, &[after.into(), until.into()]).await.map(all)
 }
 
 /// Returns the source record attributes that moved to another person in the index revisions after `after`, up to and including
 /// `until`, each with its previous person.
-pub(crate) async fn statements_moved_between(tx: &mut Tx, after: i64, until: i64) -> Result<Vec<MovedStatement>, Error> {
+pub(crate) async fn statements_moved_between(reader: Reader<'_>, after: i64, until: i64) -> Result<Vec<MovedStatement>, Error> {
     let sql = "SELECT m.said_id, t.sealed, p.seq FROM statement_moved m JOIN statement t ON t.said_id = m.said_id \
          JOIN person p ON p.person_key = m.person_key WHERE m.turn > $1 AND m.turn <= $2";
-    tx.read(sql, &[after.into(), until.into()]).await.map(all)
+    reader.read(sql, &[after.into(), until.into()]).await.map(all)
 }
 
 /// Returns the counts of source records per name hash that changed in the index revisions after `after`, up to and including
 /// `until`.
-pub(crate) async fn name_counts_changed_between(tx: &mut Tx, after: i64, until: i64) -> Result<Vec<NameCount>, Error> {
+pub(crate) async fn name_counts_changed_between(reader: Reader<'_>, after: i64, until: i64) -> Result<Vec<NameCount>, Error> {
     let sql = "SELECT hash, records FROM name_count WHERE turn > $1 AND turn <= $2";
-    tx.read(sql, &[after.into(), until.into()]).await.map(all)
+    reader.read(sql, &[after.into(), until.into()]).await.map(all)
 }

@@ -7,6 +7,7 @@
 //! | [`reviews`] | `review_item`, `cannot_link` |
 //! | [`changes`] | `identity_event`, `identity_moved`, `identity_late`, `stored_ids_until` |
 //! | [`households`] | `household`, `household_source`, `household_member` |
+//! | `snapshots` | `identity_delta`, `identity_snapshot`, `identity_snapshot_part` |
 //! | `loading` | none: it reads persons and records for the in-memory index |
 
 /// Declares result structs. The fields are read from the columns of a row, in order.
@@ -48,6 +49,7 @@ mod loading;
 pub mod persons;
 pub mod records;
 pub mod reviews;
+mod snapshots;
 
 pub(crate) use access::{Reader, Retirement};
 pub(crate) use changes::*;
@@ -56,3 +58,4 @@ pub(crate) use loading::*;
 pub(crate) use persons::*;
 pub(crate) use records::*;
 pub(crate) use reviews::*;
+pub(crate) use snapshots::*;

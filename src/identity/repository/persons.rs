@@ -7,6 +7,14 @@ use db::{Arg, Backend, Error, Rows, Store, Tx};
 use model::event::PersonKey;
 
 result_rows! {
+    /// The database's side of a comparison with an in-memory index.
+    #[derive(Default)]
+    pub(crate) struct Head {
+        revision: i64,
+        /// The ID of the stored delta of the revision that the in-memory index has. 0 if there is none.
+        delta_id: i64,
+    }
+
     /// A person's key and sequence number.
     pub(crate) struct PersonSeq {
         key: PersonKey,
@@ -161,6 +169,25 @@ pub(crate) async fn lock_and_increment(tx: &mut Tx) -> Result<(), Error> {
     tx.execute(sql, &[]).await.map(drop)
 }
 
+/// Returns the person index's revision, and the ID of the delta of the revision `applied`.
+pub(crate) async fn head(store: &Store, applied: i64) -> Result<Head, Error> {
+    let sql = "SELECT turn, COALESCE((SELECT id FROM identity_delta WHERE revision = $1 AND part = 0), 0) \
+         FROM identity_turn WHERE name = 'index'";
+    Ok(first(store.read(sql, &[applied.into()]).await?).unwrap_or_default())
+}
+
+/// Does the work of [`head`] and [`lock_and_increment`] in one statement. Returns the revision before the increment.
+pub(crate) async fn lock_head_and_increment(tx: &mut Tx, applied: i64) -> Result<Head, Error> {
+    let sql = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'index' \
+         RETURNING turn - 1, COALESCE((SELECT id FROM identity_delta WHERE revision = $1 AND part = 0), 0)";
+    Ok(first(tx.read(sql, &[applied.into()]).await?).unwrap_or_default())
+}
+
+/// Runs a trivial query, so that PostgreSQL does not end the transaction as idle.
+pub(crate) async fn keep_alive(tx: &mut Tx) -> Result<(), Error> {
+    tx.read(SELECT_REVISION, &[]).await.map(drop)
+}
+
 /// Takes the lock that serialises changes to households.
 pub(crate) async fn lock_households(tx: &mut Tx) -> Result<(), Error> {
     let sql = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'households'";
@@ -276,9 +303,9 @@ pub(crate) async fn person_seq(tx: &mut Tx, key: &PersonKey) -> Result<Option<i6
 
 /// Returns the sequence number (position in the in-memory person index) for each of these person keys. Unknown keys are
 /// omitted.
-pub(crate) async fn person_seqs(tx: &mut Tx, keys: Rows) -> Result<Vec<PersonSeq>, Error> {
+pub(crate) async fn person_seqs(reader: Reader<'_>, keys: Rows) -> Result<Vec<PersonSeq>, Error> {
     let sql = "SELECT p.person_key, p.seq FROM {rows} JOIN person p ON p.person_key = value ->> 0";
-    tx.read(sql, &[keys.into()]).await.map(all)
+    reader.read(sql, &[keys.into()]).await.map(all)
 }
 
 /// Returns a person's encrypted golden record.

@@ -337,9 +337,9 @@ pub(crate) async fn holder_statements(store: &Store, hashes: &[String]) -> Resul
 }
 
 /// Returns the hashed surnames that source records have used with each of these ID number hashes.
-pub(crate) async fn number_surnames(tx: &mut Tx, hashes: &[String]) -> Result<Vec<NumberSurname>, Error> {
+pub(crate) async fn number_surnames(reader: Reader<'_>, hashes: &[String]) -> Result<Vec<NumberSurname>, Error> {
     let sql = "SELECT g.number_hash, g.surname FROM {rows} CROSS JOIN number_giver g WHERE g.number_hash = value ->> 0";
-    tx.read(sql, &[Arg::rows(hashes)]).await.map(all)
+    reader.read(sql, &[Arg::rows(hashes)]).await.map(all)
 }
 
 /// Stores hashed surnames that source records used with ID numbers, to detect numbers that many unrelated persons share.

@@ -315,9 +315,9 @@ pub(crate) async fn disputant_seqs(tx: &mut Tx, holder: &PersonKey, reason: &str
 }
 
 /// Returns the IDs in `ids` of the review tasks that a reviewer rejected.
-pub(crate) async fn rejected_task_ids(tx: &mut Tx, ids: Rows) -> Result<Vec<String>, Error> {
+pub(crate) async fn rejected_task_ids(reader: Reader<'_>, ids: Rows) -> Result<Vec<String>, Error> {
     let sql = "SELECT r.id FROM {rows} CROSS JOIN review_item r WHERE r.id = value ->> 0 AND r.decision = 'rejected'";
-    tx.read(sql, &[ids.into()]).await.map(all)
+    reader.read(sql, &[ids.into()]).await.map(all)
 }
 
 /// For source records that changed their ID number, returns the encrypted versions of their attributes that reviewers have
@@ -325,7 +325,10 @@ pub(crate) async fn rejected_task_ids(tx: &mut Tx, ids: Rows) -> Result<Vec<Stri
 ///
 /// - those of rejected tasks about a new ID number, because format 1 gave such tasks different IDs
 /// - a record's earlier statements, if a reviewer corrected an ID number of its person
-pub(crate) async fn rejected_statements(tx: &mut Tx, changes: &[NumberChange<'_>]) -> Result<Vec<RejectedStatement>, Error> {
+pub(crate) async fn rejected_statements(
+    reader: Reader<'_>,
+    changes: &[NumberChange<'_>],
+) -> Result<Vec<RejectedStatement>, Error> {
     let rejected = "SELECT value ->> 0, value ->> 1, s.said_id, s.sealed FROM {rows} CROSS JOIN review_item r \
          CROSS JOIN statement s WHERE r.other_key = value ->> 2 AND s.said_id = r.said_id AND COALESCE(r.reference_id = value ->> 3 \
          AND r.reason = 'two-valid-numbers' AND r.fields = '[]' AND r.decision = 'rejected', FALSE)";
@@ -333,7 +336,7 @@ pub(crate) async fn rejected_statements(tx: &mut Tx, changes: &[NumberChange<'_>
          WHERE h.reference_id = value ->> 3 AND s.said_id = h.said_id AND (EXISTS (SELECT 1 FROM review_item r WHERE r.person_key = value ->> 2 \
             AND COALESCE(r.decision = 'corrected', FALSE)) OR EXISTS (SELECT 1 FROM review_item r WHERE r.other_key = value ->> 2 \
             AND COALESCE(r.decision = 'corrected', FALSE)))";
-    tx.read(&format!("{rejected} UNION {corrected}"), &[Arg::rows(changes)]).await.map(all)
+    reader.read(&format!("{rejected} UNION {corrected}"), &[Arg::rows(changes)]).await.map(all)
 }
 
 /// Returns the persons whom reviewers declared different from the person absorbed by `merge`: the other person of each review
@@ -573,12 +576,12 @@ fn pair() -> String {
 
 /// Returns the pairs of persons marked as different, by their current keys. A pair is found if its first key is a current or
 /// retired key of one of the persons in `keys`.
-pub(crate) async fn cannot_links(tx: &mut Tx, keys: Rows) -> Result<Vec<CannotLink>, Error> {
+pub(crate) async fn cannot_links(reader: Reader<'_>, keys: Rows) -> Result<Vec<CannotLink>, Error> {
     let sql = "SELECT n.p, COALESCE((SELECT d.new_key FROM person_redirect d WHERE d.old_key = l.other_key), l.other_key) \
          FROM (SELECT value ->> 0 AS p, value ->> 0 AS k FROM {rows} \
             UNION SELECT r.new_key, r.old_key FROM {rows} CROSS JOIN person_redirect r WHERE r.new_key = value ->> 0) n \
          CROSS JOIN cannot_link l WHERE l.one_key = n.k AND COALESCE(l.lifted_at = 0, FALSE)";
-    tx.read(sql, &[keys.into()]).await.map(all)
+    reader.read(sql, &[keys.into()]).await.map(all)
 }
 
 /// Returns the current keys of the persons who are marked as different from any of `keys`.

@@ -13,13 +13,13 @@ use super::{
 };
 
 /// An index with all blocking keys loaded but no persons cached.
-async fn cold(database: &Database) -> StoreIndex {
+pub(super) async fn cold(database: &Database) -> StoreIndex {
     let index = database.index().await;
     index.prepare(&|_, _| {}).await.unwrap();
     index
 }
 
-async fn damage(store: &Store, system: &str) {
+pub(super) async fn damage(store: &Store, system: &str) {
     let sql = "UPDATE statement SET sealed = 'damaged' WHERE said_id IN (SELECT said_id FROM source_record WHERE system = $1)";
     assert!(store.write(sql, &[system.into()]).await.unwrap() > 0);
 }
@@ -144,7 +144,7 @@ pub(super) async fn routers_drop_persons_lost_in_a_failover(database: &Database)
     let her = |system: &str| query(system, "1", "王秀英", &number(0));
     resolve_one(&working, her("a")).await;
     let standing_by = cold(database).await;
-    for table in ["person", "person_identifier", "source_record", "said", "name_count"] {
+    for table in ["person", "person_identifier", "source_record", "said", "name_count", "identity_delta"] {
         store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
     }
     store.write("UPDATE identity_turn SET turn = turn - 1 WHERE name = 'index'", &[]).await.unwrap();

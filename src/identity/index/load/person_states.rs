@@ -18,23 +18,24 @@ use db::{Error, Store, Tx};
 pub(in crate::index) const PAGE: usize = 2_000;
 
 /// Adds the full state of each of `persons` (positions in the in-memory person index) to `states`, unless it is already there.
-/// Uncached persons are read from the database and cached.
+/// Persons who are neither in `preloaded` nor cached are read from the database and cached.
 pub(super) async fn load_states(
-    tx: &mut Tx,
+    db: Reader<'_>,
     context: &MatchContext,
     index: &MemoryIndex,
+    preloaded: &BTreeMap<u32, Arc<PersonState>>,
     mut persons: BTreeSet<u32>,
     states: &mut BTreeMap<u32, Arc<PersonState>>,
 ) -> Result<(), Error> {
     persons.retain(|person| !states.contains_key(person));
     let mut uncached = Vec::new();
     for person in persons {
-        match index.cached_person(person) {
+        match preloaded.get(&person).cloned().or_else(|| index.cached_person(person)) {
             Some(state) => drop(states.insert(person, state)),
             None => uncached.push(person),
         }
     }
-    for state in read(tx, context, &uncached).await? {
+    for state in read_from(db, context, &uncached).await? {
         index.cache_person(&state);
         states.insert(seq_index(state.seq), state);
     }
@@ -43,9 +44,18 @@ pub(super) async fn load_states(
 
 /// Reads the source data and ID numbers of `persons` from the database. Each `u32` is a position in the in-memory person index.
 pub(in crate::index) async fn read(tx: &mut Tx, context: &MatchContext, persons: &[u32]) -> Result<Vec<Arc<PersonState>>, Error> {
+    read_from(Reader::Tx(tx), context, persons).await
+}
+
+/// Like [`read`], inside or outside a transaction.
+pub(in crate::index) async fn read_from(
+    mut db: Reader<'_>,
+    context: &MatchContext,
+    persons: &[u32],
+) -> Result<Vec<Arc<PersonState>>, Error> {
     let mut states = Vec::with_capacity(persons.len());
     for page in persons.chunks(PAGE) {
-        states.extend(to_states(&repository::person_states(Reader::Tx(tx), page).await?, context)?);
+        states.extend(to_states(&repository::person_states(db.by_ref(), page).await?, context)?);
     }
     Ok(states)
 }

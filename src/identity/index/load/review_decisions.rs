@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use crate::repository;
+use crate::repository::{self, Reader};
 use crate::{
     index::{
         batch::Batch,
@@ -12,19 +12,19 @@ use crate::{
     },
     linkage::{Engine, PersonNo},
 };
-use db::{Error, Tx};
+use db::Error;
 
 /// Tells the linking engine which pairs of its persons are marked as different, so that it never merges them. `numbers` maps
 /// each person's public key (UUID) to that person's index in the engine.
 pub(in crate::index) async fn load_cannot_links(
-    tx: &mut Tx,
+    db: Reader<'_>,
     engine: &mut Engine,
     numbers: &BTreeMap<&str, PersonNo>,
 ) -> Result<(), Error> {
     if numbers.len() < 2 {
         return Ok(());
     }
-    for row in repository::cannot_links(tx, numbers.keys().collect()).await? {
+    for row in repository::cannot_links(db, numbers.keys().collect()).await? {
         if let (Some(one), Some(other)) = (numbers.get(row.one.as_str()), numbers.get(row.other.as_str())) {
             engine.mark_different(*one, *other);
         }
@@ -35,7 +35,7 @@ pub(in crate::index) async fn load_cannot_links(
 /// Loads the ID number changes that reviewers have already ruled out for the source records in `queries`, by rejecting the new
 /// number or correcting it to another. Stores the IDs of the corresponding review tasks in `batch.rejected`.
 pub(super) async fn load_rejected_numbers(
-    tx: &mut Tx,
+    mut db: Reader<'_>,
     context: &MatchContext,
     batch: &mut Batch<'_>,
     queries: &[(&NormalisedQuery, Arc<Statement>)],
@@ -62,8 +62,8 @@ pub(super) async fn load_rejected_numbers(
             record_id,
         })
         .collect();
-    batch.rejected = repository::rejected_task_ids(tx, ids).await?.into_iter().collect();
-    for row in repository::rejected_statements(tx, &changes).await? {
+    batch.rejected = repository::rejected_task_ids(db.by_ref(), ids).await?.into_iter().collect();
+    for row in repository::rejected_statements(db, &changes).await? {
         if context.open(&row.statement_id, &row.sealed)?.gives(&row.number_hash) {
             batch.rejected.insert(row.task_id);
         }

@@ -1,4 +1,5 @@
-//! Resolves a batch of person queries: load, decide and write under one lock, with retries after a lost race.
+//! Resolves a batch of person queries: loads the candidates, then decides and writes under the decision lock, with
+//! retries after a lost race.
 
 use std::{
     sync::{Arc, atomic::Ordering},
@@ -12,9 +13,12 @@ use crate::index::{
     ClearedNumber, PersonIndex, PersonQuery, Resolution,
     batch::Batch,
     batch_types::Decision,
+    catch_up::catch_up,
+    encoding::Chunks,
     household::{self, Family, FamilyRef},
-    load,
+    load::{self, Preloaded},
     match_context::Statement,
+    memory_index::{Changed, MemoryIndex},
     prepare,
     reassign::RecordMark,
     remark,
@@ -23,62 +27,101 @@ use crate::index::{
     timings::Phase,
     write,
 };
-use crate::repository;
-use db::Error;
+use crate::repository::{self, Reader};
+use db::{Error, Tx};
 
 /// Maximum attempts for a batch that hits write conflicts. Each conflict means that another process made progress.
 const MAX_ATTEMPTS: u32 = 20;
 /// Maximum backoff between two attempts.
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
+/// How long the comparisons of a batch may run without a statement, because PostgreSQL ends a transaction that stays idle.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 impl StoreIndex {
-    /// Makes one attempt to match a batch of queries to persons and commit the result, holding the identity decision lock.
-    /// Returns one resolution per query. The caller retries on `Error::Conflict`.
+    /// Makes one attempt to match a batch of queries to persons and commit the result. Returns one resolution per query. The
+    /// caller retries on `Error::Conflict`.
+    ///
+    /// It catches up and loads the candidates before it takes the decision lock. If another process has decided in the meantime,
+    /// it applies that process's deltas under the lock and selects the candidates again, reading only those that are new or
+    /// have changed. The decisions are therefore the same as if everything had been loaded under the lock.
     async fn attempt(
         &self,
         normalised: &[(&NormalisedQuery, Arc<Statement>)],
         stored: &StoredRecords,
     ) -> Result<Vec<Resolution>, Error> {
+        let (store, context) = (&self.store, &*self.context);
+        let queries: Vec<&NormalisedQuery> = normalised.iter().map(|(query, _)| *query).collect();
         let clock = self.timings.clock();
-        let mut memory = self.lock_memory_index(&|_, _| {}).await?;
-        let mut tx = self.store.begin().await?;
-        let revision = repository::lock_decisions(&mut tx).await?;
+        let mut memory = self.lock_memory_index().await?;
         let clock = self.timings.lap(Phase::Wait, clock);
-        if prepare::forget_if_ahead(&self.context, &mut memory, revision) {
+        if memory.revision < Some(stored.revision) {
+            self.bring_up_to_date(&mut memory, &|_, _| {}).await?;
+        }
+        let (applied, mut reread) = (memory.revision.unwrap_or_default(), None);
+        if stored.revision != applied {
+            reread = Some(StoredRecords::read(Reader::Store(store), context, &queries).await?);
+        }
+        let mut preloaded = Preloaded::default();
+        let records = reread.as_ref().unwrap_or(stored);
+        let mut batch = load::load(Reader::Store(store), context, &memory, normalised, records, &mut preloaded).await?;
+        let clock = self.timings.lap(Phase::Load, clock);
+
+        let mut tx = store.begin().await?;
+        let head = repository::lock_head_and_increment(&mut tx, applied).await?;
+        let clock = self.timings.lap(Phase::Wait, clock);
+        if prepare::forget_if_diverged(context, &mut memory, &head) {
             // The next attempt rebuilds the in-memory index without holding the decision lock.
             return Err(Error::Conflict("the database is behind the in-memory person index".to_owned()));
         }
-        prepare::catch_up(&mut tx, &self.context, &mut memory, revision).await?;
-        let reloaded = match stored.revision == revision {
-            true => None,
-            false => {
-                let normalised: Vec<&NormalisedQuery> = normalised.iter().map(|(normalised, _)| *normalised).collect();
-                Some(StoredRecords::read_again(&mut tx, &self.context, &normalised).await?)
+        if head.revision != applied {
+            let changed = catch_up(Reader::Tx(&mut tx), context, &mut memory, head.revision).await?;
+            if preloaded.evict(&changed, &queries) {
+                reread = Some(StoredRecords::read(Reader::Tx(&mut tx), context, &queries).await?);
             }
-        };
-        let mut batch = load::load(&mut tx, &self.context, &memory, normalised, reloaded.as_ref().unwrap_or(stored)).await?;
+            let records = reread.as_ref().unwrap_or(stored);
+            batch = load::load(Reader::Tx(&mut tx), context, &memory, normalised, records, &mut preloaded).await?;
+        }
         let clock = self.timings.lap(Phase::Load, clock);
-        let decisions: Vec<_> = normalised.iter().map(|(normalised, statement)| batch.decide(normalised, statement)).collect();
-        let clock = self.timings.lap(Phase::Decide, clock);
-        if !batch.is_empty() {
-            write::write(&mut tx, &mut batch, &self.context).await?;
-            let clock = self.timings.lap(Phase::Write, clock);
-            tx.commit().await?;
-            let clock = self.timings.lap(Phase::Commit, clock);
-            memory.apply_batch(&batch, &self.context.rules, revision + 1);
-            self.bytes.store(memory.bytes(), Ordering::Relaxed);
-            self.timings.lap(Phase::UpdateIndex, clock);
-            let (merged, reviews) = (batch.merges.len(), batch.pending_reviews.len());
-            if merged + reviews > 0 {
-                tracing::debug!(merged, reviews, "identity: merged persons or raised review tasks");
+        batch.now = model::clock::millis();
+        let (mut decisions, mut idle_since) = (Vec::with_capacity(normalised.len()), clock);
+        for (query, statement) in normalised {
+            decisions.push(batch.decide(query, statement));
+            if idle_since.elapsed() > KEEP_ALIVE_INTERVAL {
+                repository::keep_alive(&mut tx).await?;
+                idle_since = self.timings.clock();
             }
         }
+        self.timings.lap(Phase::Decide, clock);
+        if batch.is_empty() {
+            // This rolls back the increment of the revision.
+            drop(tx);
+        } else {
+            self.commit(tx, &mut memory, &mut batch, head.revision + 1).await?;
+        }
         drop(memory);
-        Ok(normalised
-            .iter()
-            .zip(decisions)
-            .map(|((normalised, _), (decision, record))| resolution(&batch, normalised, decision, record))
-            .collect())
+        let resolutions = queries.iter().zip(decisions);
+        Ok(resolutions.map(|(query, (decision, record))| resolution(&batch, query, decision, record)).collect())
+    }
+
+    /// Writes a decided batch and its delta as `revision`, commits, and applies the delta to this router's in-memory index.
+    async fn commit(&self, mut tx: Tx, memory: &mut MemoryIndex, batch: &mut Batch<'_>, revision: i64) -> Result<(), Error> {
+        let clock = self.timings.clock();
+        write::write(&mut tx, batch, &self.context).await?;
+        let (delta, id) = (memory.delta_of(batch), rand::random_range(1..i64::MAX));
+        let chunks = Chunks::new(&self.context, id, revision).seal(&delta)?;
+        repository::insert_delta(&mut tx, revision, id, &chunks).await?;
+        let clock = self.timings.lap(Phase::Write, clock);
+        tx.commit().await?;
+        let clock = self.timings.lap(Phase::Commit, clock);
+        memory.apply_delta(&delta, revision, id, &mut Changed::default());
+        memory.cache_persons_of(batch, &self.context.rules);
+        self.bytes.store(memory.bytes(), Ordering::Relaxed);
+        self.timings.lap(Phase::UpdateIndex, clock);
+        let (merged, reviews) = (batch.merges.len(), batch.pending_reviews.len());
+        if merged + reviews > 0 {
+            tracing::debug!(merged, reviews, "identity: merged persons or raised review tasks");
+        }
+        Ok(())
     }
 
     /// Matches queries to existing persons, found by source reference or ID number, without writing anything. Returns `None` if
@@ -89,10 +132,12 @@ impl StoreIndex {
         }
         let mut tx = self.store.begin().await?;
         let memory = prepare::of_holders(&mut tx, &self.context, normalised).await?;
-        let stored = StoredRecords::read_again(&mut tx, &self.context, normalised).await?;
+        let stored = StoredRecords::read(Reader::Tx(&mut tx), &self.context, normalised).await?;
         let normalised: Vec<(&NormalisedQuery, Arc<Statement>)> =
             normalised.iter().map(|normalised| (*normalised, self.context.statement_of(normalised))).collect();
-        let mut batch = load::load(&mut tx, &self.context, &memory, &normalised, &stored).await?;
+        let mut preloaded = Preloaded::default();
+        let mut batch = load::load(Reader::Tx(&mut tx), &self.context, &memory, &normalised, &stored, &mut preloaded).await?;
+        drop(tx);
         let decisions: Vec<_> = normalised.iter().map(|(normalised, statement)| batch.decide(normalised, statement)).collect();
         let are_known = batch.merges.is_empty() && decisions.iter().all(|(decision, _)| !batch.person(decision.person).is_new);
         // Moves are not stored either, so each query keeps the person that it was first given.
@@ -112,7 +157,7 @@ impl StoreIndex {
             normalised.iter().map(|normalised| (*normalised, self.context.statement_of(normalised))).collect();
         self.timings.lap(Phase::Normalise, clock);
         for attempt_no in 1..=MAX_ATTEMPTS {
-            match self.attempt(&normalised, stored).await {
+            match Box::pin(self.attempt(&normalised, stored)).await {
                 Err(Error::Conflict(_)) if attempt_no < MAX_ATTEMPTS => {}
                 result => return result,
             }
