@@ -9,6 +9,7 @@ mod mocks;
 mod order;
 mod outcome;
 mod paused;
+mod poison;
 mod pruning;
 mod race;
 mod scope;

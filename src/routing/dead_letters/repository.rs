@@ -538,7 +538,6 @@ pub(crate) struct MarkedDeadLetter {
     pub id: String,
     pub stage: String,
     pub subscription: String,
-    pub occurrence: String,
     pub encrypted_body: String,
     /// When it was dead-lettered. A different time shows that it was processed and dead-lettered again.
     at: i64,
@@ -546,15 +545,13 @@ pub(crate) struct MarkedDeadLetter {
 
 /// Returns the oldest dead letters that are marked for replay.
 pub(crate) async fn oldest_marked(store: &Store, limit: i64) -> Result<Vec<MarkedDeadLetter>, Error> {
-    let sql =
-        "SELECT id, stage, subscription, occurrence, body, at FROM dead WHERE state = 'replaying' ORDER BY place, id LIMIT $1";
+    let sql = "SELECT id, stage, subscription, body, at FROM dead WHERE state = 'replaying' ORDER BY place, id LIMIT $1";
     let marked = |row: Row| MarkedDeadLetter {
         id: row.text(0),
         stage: row.text(1),
         subscription: row.text(2),
-        occurrence: row.text(3),
-        encrypted_body: row.text(4),
-        at: row.int(5),
+        encrypted_body: row.text(3),
+        at: row.int(4),
     };
     Ok(store.read(sql, &[limit.into()]).await?.into_iter().map(marked).collect())
 }
@@ -749,8 +746,8 @@ pub async fn close(tx: &mut Tx, ids: &[&str], reason: CloseReason<'_>) -> Result
 }
 
 /// Deletes up to 1,000 dead letters that were replayed or discarded before `before` (Unix milliseconds), and returns their
-/// number. Discarded source rows and discarded deliveries are kept. So are the routing-stage dead letters of a record that was
-/// replayed and then failed routing again.
+/// number. Discarded source rows and discarded deliveries are kept. So are the routing-stage dead letters of a record that an
+/// earlier release replayed under a new occurrence, and that then failed routing again.
 pub async fn delete_settled(store: &Store, before: i64) -> Result<u64, Error> {
     let sql = "DELETE FROM dead WHERE id IN (SELECT id FROM dead WHERE at < $1 AND settled_at < $1 \
                AND (state = 'replayed' OR state = 'discarded' AND stage NOT IN ('decode', 'map', 'deliver')) \

@@ -58,16 +58,21 @@ pub async fn steps(store: &Store, event: &str) -> Result<Vec<TraceStep>, Error> 
     Ok(in_order(steps))
 }
 
-/// Sorts the steps of a record's history by time. Within one occurrence (one publication of the event), the `received` step
-/// always comes first, because a partner may get the record before the router has committed that step.
+/// Sorts the steps of a record's history by time. Within one occurrence (one publication of the event), the earliest `received`
+/// step always comes first, because a partner may get the record before the router has committed that step. A replay adds a
+/// later one.
 fn in_order(mut steps: Vec<TraceStep>) -> Vec<TraceStep> {
     let occurrence = |step: &TraceStep| step.detail["occurrence"].as_str().unwrap_or_default().to_owned();
-    let mut first: BTreeMap<String, i64> = BTreeMap::new();
+    let (mut first, mut received) = (BTreeMap::<String, i64>::new(), BTreeMap::<String, i64>::new());
     for step in &steps {
         first.entry(occurrence(step)).and_modify(|at| *at = step.at.min(*at)).or_insert(step.at);
+        if step.what == "received" {
+            received.entry(occurrence(step)).and_modify(|at| *at = step.at.min(*at)).or_insert(step.at);
+        }
     }
     steps.sort_by_key(|step| match step.what.as_str() {
-        "received" => (first[&occurrence(step)], 0),
+        "received" if step.at == received[&occurrence(step)] => (first[&occurrence(step)], 0),
+        "received" => (step.at, 0),
         _ => (step.at, 1),
     });
     steps

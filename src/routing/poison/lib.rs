@@ -4,9 +4,12 @@
 //! traffic costs nothing. From its third attempt, a message is first tried in a child process. If the child dies, that
 //! message is parked and the other messages in flight continue.
 //!
-//! Crashes that the child cannot reproduce are isolated by handling ever smaller parts of the batch, down to single messages
-//! whose attempts are counted separately. Each successful part is settled, and the next may be twice as large. A hub that is
-//! repeatedly killed from outside therefore blames no message and soon regains its throughput.
+//! Other failures are isolated by handling ever smaller parts of the batch, down to single messages. Each successful part is
+//! settled, and the next may be twice as large, so the hub soon regains its throughput.
+//!
+//! Redeliveries only make a message a suspect, because a process that was killed from outside causes them too. Parking it takes
+//! a failure that a running process observes: the death of the child, or repeated panics or failed statements while the message
+//! is handled alone.
 
 pub mod probe;
 mod repository;
@@ -29,11 +32,11 @@ pub const CRASHES: Code = Code::new(5302);
 
 /// The attempt number from which a message is first tried in a child process.
 const PROBE_FROM_ATTEMPT: i64 = 3;
-/// Pairs of attempt count and maximum size of the first part. From the first threshold on, the child process is skipped and
-/// the batch is split instead.
+/// Pairs of attempt count and maximum size of the first part. From the first threshold on, the batch is split, and the child
+/// process only tries a message that is handled alone.
 const SPLIT_THRESHOLDS: [(i64, usize); 3] = [(6, 64), (9, 8), (12, 1)];
-/// Number of crashes during the handling of a message on its own, after which it is parked.
-const MAX_ISOLATED_CRASHES: i64 = 10;
+/// Number of observed panics and failed statements during the handling of a message on its own, after which it is parked.
+const MAX_ISOLATED_FAILURES: i64 = 10;
 
 /// A consumer's record of known poison messages.
 ///
@@ -44,9 +47,8 @@ pub struct PoisonTracker {
     stage: &'static str,
     probe: Option<probe::ProbeCommand>,
     known_poison: FxHashSet<String>,
-    /// The id of a message that was being handled alone during an unrelated database failure, and whose attempt count could
-    /// not be decremented.
-    uncounted: Option<String>,
+    /// The id of the isolated message that last passed the child process. Its retries do not start another child.
+    passed_probe: Option<String>,
 }
 
 impl PoisonTracker {
@@ -54,7 +56,7 @@ impl PoisonTracker {
     /// command that tries suspect messages in a child process, or `None` to skip that step.
     pub async fn open(store: &Store, stage: &'static str, child: Option<&probe::ProbeCommand>) -> Result<Self, Error> {
         let known_poison = repository::message_ids(store, &poison_stage(stage)).await?;
-        Ok(Self { store: store.clone(), stage, probe: child.cloned(), known_poison, uncounted: None })
+        Ok(Self { store: store.clone(), stage, probe: child.cloned(), known_poison, passed_probe: None })
     }
 
     /// Returns whether an error is unrelated to the current record. A decryption error normally means damaged data and counts
@@ -65,6 +67,14 @@ impl PoisonTracker {
             return process::list(&self.store).await.ok().is_none_or(|all| process::keys_differ(&all));
         }
         error.is_infrastructure_error()
+    }
+
+    /// Returns whether an isolated message crashes the child process.
+    async fn crashes_child(&mut self, received: &Received) -> bool {
+        let Some(child) = self.probe.as_ref().filter(|_| self.passed_probe.as_ref() != Some(&received.id)) else { return false };
+        let crashes = !child.try_all(&[received.body.as_ref()]).await.is_empty();
+        self.passed_probe = (!crashes).then(|| received.id.clone());
+        crashes
     }
 
     /// Increments the stored attempt count of every redelivered message. Returns the batch index and attempt count of each
@@ -157,41 +167,47 @@ impl<'a> BatchTriage<'a> {
         SPLIT_THRESHOLDS.iter().rev().find(|(from, _)| attempts >= *from).map_or(usize::MAX, |(_, size)| *size)
     }
 
-    /// Call this before handling the range `part` of a batch. If the range is one suspected poison message that must be handled
-    /// alone, counts an attempt for it, and marks it as poison after `MAX_ISOLATED_CRASHES` crashes.
+    /// Call this before handling the range `part` of a batch. If the range is one suspect that must be handled alone, marks it
+    /// as poison if it has failed `MAX_ISOLATED_FAILURES` times or crashes the child process.
     pub async fn begin_part(&mut self, batch: &[Received], part: &Range<usize>) -> Result<(), Error> {
-        if !self.is_alone(part) || self.tracker.uncounted.take_if(|id| *id == batch[part.start].id).is_some() {
-            return Ok(());
-        }
-        let counted = repository::count_attempts(
-            &self.tracker.store,
-            &isolated_stage(self.tracker.stage),
-            &[batch[part.start].id.as_str()],
-            1,
-        )
-        .await?;
-        let crashes = counted.values().next().map_or(0, |times| times - 1);
-        if crashes >= MAX_ISOLATED_CRASHES {
-            self.mark_as_poison(batch, part.start, self.suspects.get(&part.start).copied().unwrap_or(crashes));
+        let Some(received) = self.isolated_suspect(batch, part) else { return Ok(()) };
+        let attempts = self.suspects.get(&part.start).copied().unwrap_or_default();
+        let stage = isolated_stage(self.tracker.stage);
+        if repository::attempts(&self.tracker.store, &stage, &received.id).await? >= MAX_ISOLATED_FAILURES {
+            self.mark_as_poison(batch, part.start, attempts);
+        } else if self.tracker.crashes_child(received).await {
+            self.mark_as_poison(batch, part.start, attempts);
+            self.remember(batch).await?;
+        } else {
+            // If the message ends the process in a step that the child does not run, this line identifies it.
+            tracing::info!(place = self.tracker.stage, event_id = %received.id, attempts, "handling a redelivered message alone");
         }
         Ok(())
     }
 
-    /// Call this when handling the range `part` of a batch fails. If it is one isolated suspect message and the database error
-    /// is unrelated to it, decrements its attempt count again.
+    /// Call this when handling the range `part` of a batch fails. Counts the failure if the range is one isolated suspect.
     ///
     /// Outages, full disks, missing tables or permissions, and key changes never count against a record, however long they
-    /// last. Any other failure may be caused by the record, and counts like a crash.
-    pub async fn failed(&mut self, batch: &[Received], part: &Range<usize>, error: &Error) {
-        if !self.is_alone(part) || self.poison_fault(part.start).is_some() || !self.tracker.is_unrelated_error(error).await {
-            return;
+    /// last. Any other failure may be caused by the record.
+    pub async fn failed(&self, batch: &[Received], part: &Range<usize>, error: &Error) {
+        if self.is_alone(part) && !self.tracker.is_unrelated_error(error).await {
+            self.count_failure(batch, part).await;
         }
-        // Prefer to record this in the database. The in-memory state ends with the consumer, which the broker cancels every
-        // half hour during such a wait.
-        let id = &batch[part.start].id;
-        if repository::undo_attempt(&self.tracker.store, &isolated_stage(self.tracker.stage), id).await.is_err() {
-            self.tracker.uncounted = Some(id.clone());
+    }
+
+    /// Counts an observed failure or panic against the range `part` of a batch, if it is one isolated suspect. If the count
+    /// cannot be stored, the message gets one more attempt.
+    async fn count_failure(&self, batch: &[Received], part: &Range<usize>) {
+        let Some(received) = self.isolated_suspect(batch, part) else { return };
+        let stage = isolated_stage(self.tracker.stage);
+        if let Err(error) = repository::count_attempts(&self.tracker.store, &stage, &[received.id.as_str()], 1).await {
+            tracing::debug!(%error, "cannot count the failure of a suspect message");
         }
+    }
+
+    /// Returns the message in `part` if it must be handled alone and is not marked as poison yet.
+    fn isolated_suspect<'b>(&self, batch: &'b [Received], part: &Range<usize>) -> Option<&'b Received> {
+        (self.is_alone(part) && !self.poison.contains_key(&part.start)).then(|| &batch[part.start])
     }
 
     fn is_alone(&self, part: &Range<usize>) -> bool {
@@ -228,7 +244,7 @@ impl<'a> BatchTriage<'a> {
     }
 }
 
-/// Returns `<stage>, alone`, the name under which attempts are counted for suspected poison messages that are handled one at a
+/// Returns `<stage>, alone`, the name under which failures are counted for suspected poison messages that are handled one at a
 /// time.
 fn isolated_stage(stage: &str) -> String {
     format!("{stage}, alone")

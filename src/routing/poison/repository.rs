@@ -27,10 +27,10 @@ pub(crate) async fn count_attempts(
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Decrements the attempt count of a message.
-pub(crate) async fn undo_attempt(store: &Store, stage: &str, id: &str) -> Result<(), Error> {
-    let sql = "UPDATE attempt SET attempts = attempts - 1 WHERE message_id = $1 AND stage = $2";
-    store.write(sql, &[id.into(), stage.into()]).await.map(drop)
+/// Returns the stored attempt count of a message, or 0 if it has none.
+pub(crate) async fn attempts(store: &Store, stage: &str, id: &str) -> Result<i64, Error> {
+    let sql = "SELECT attempts FROM attempt WHERE message_id = $1 AND stage = $2";
+    Ok(store.read(sql, &[id.into(), stage.into()]).await?.first().map_or(0, |row| row.int(0)))
 }
 
 /// Deletes the attempt counts of these messages under both stage names in `stages`.

@@ -139,19 +139,24 @@ async fn known_poison_message_is_probed_when_it_is_sent_again() {
     assert!(store.read("SELECT message_id FROM attempt", &[]).await.unwrap().is_empty(), "no attempt rows may remain");
 }
 
+/// The kills have used up the attempts at which the whole batch is probed.
 #[tokio::test]
-async fn without_a_probe_only_repeated_isolated_crashes_mark_poison() {
+async fn after_external_kills_only_a_message_that_crashes_the_child_is_poison() {
     let (store, _dir) = store().await;
-    let batch = [received("a", true, "boom")];
-    let mut tracker = open_tracker(&store, "route", None).await;
-    for _ in 0..11 {
-        tracker.suspects(&batch).await.unwrap();
-    }
-    for death in 0..=MAX_ISOLATED_CRASHES {
+    let child = ProbeCommand { limit: Duration::from_secs(60), ..child("echo ready", DIES) };
+    for (body, is_poison) in [("good", false), ("boom", true)] {
+        let batch = [received(body, true, body)];
+        for kill in 0..12 + 2 * MAX_ISOLATED_FAILURES {
+            // The process starts the part and never reports a result.
+            let mut tracker = open_tracker(&store, "route", None).await;
+            let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
+            triage.begin_part(&batch, &(0..1)).await.unwrap();
+            assert!(triage.poison_fault(0).is_none(), "{body} after {kill} kills");
+        }
+        let mut tracker = open_tracker(&store, "route", Some(&child)).await;
         let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
-        assert_eq!(triage.parts(1), vec![Range { start: 0, end: 1 }]);
         triage.begin_part(&batch, &(0..1)).await.unwrap();
-        assert_eq!(triage.poison_fault(0).is_some(), death == MAX_ISOLATED_CRASHES, "after {death} crashes");
+        assert_eq!(triage.poison_fault(0).is_some(), is_poison, "{body}");
     }
 }
 
@@ -168,19 +173,19 @@ async fn only_a_failing_statement_counts_against_a_message() {
         ("refused", Error::Failed(reason()), true),
     ] {
         let batch = [received(id, true, "")];
-        for attempt in 2..=12 + 2 * MAX_ISOLATED_CRASHES {
+        for attempt in 2..=12 + 2 * MAX_ISOLATED_FAILURES {
             // The consumer or the process restarts each time.
             let mut tracker = open_tracker(&store, "route", None).await;
             let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
             triage.begin_part(&batch, &(0..1)).await.unwrap();
             assert_eq!(
                 triage.poison_fault(0).is_some(),
-                is_poison && attempt >= 12 + MAX_ISOLATED_CRASHES,
+                is_poison && attempt >= 12 + MAX_ISOLATED_FAILURES,
                 "{id}, attempt {attempt}"
             );
             // Once it is marked as poison, a full disk does not clear the mark.
             let full = Error::NoRoom(reason());
-            triage.failed(&batch, &(0..1), if attempt > 12 + MAX_ISOLATED_CRASHES && is_poison { &full } else { &error }).await;
+            triage.failed(&batch, &(0..1), if attempt > 12 + MAX_ISOLATED_FAILURES && is_poison { &full } else { &error }).await;
         }
     }
 }
@@ -209,7 +214,7 @@ async fn decryption_errors_count_only_outside_a_key_rotation() {
         let batch = [received(&format!("m{turn}"), true, "")];
         let (mut tracker, mut is_poison) = (open_tracker(&store, "route", None).await, false);
         // Enough attempts for either error to mark the message on its own.
-        for error in errors.iter().cycle().take(12 + 2 * MAX_ISOLATED_CRASHES as usize) {
+        for error in errors.iter().cycle().take(12 + 2 * MAX_ISOLATED_FAILURES as usize) {
             let mut triage = BatchTriage::of(&mut tracker, &batch).await.unwrap();
             triage.begin_part(&batch, &(0..1)).await.unwrap();
             is_poison |= triage.poison_fault(0).is_some();

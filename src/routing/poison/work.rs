@@ -1,8 +1,13 @@
 //! The batch processing loop shared by routers and delivery lanes. Each part of a batch is settled before the next begins.
 
-use std::{ops::Range, time::Duration};
+use std::{
+    ops::Range,
+    panic::{AssertUnwindSafe, resume_unwind},
+    time::Duration,
+};
 
 use async_trait::async_trait;
+use futures_util::FutureExt;
 use tokio_util::sync::CancellationToken;
 
 use super::{BatchTriage, PoisonTracker};
@@ -61,6 +66,8 @@ pub async fn work(
     requeue_all(consumer, left).await.map(|()| false)
 }
 
+/// Handles one part of a batch, and reports a failure or panic to `triage`. A panic then continues to unwind, because the caller
+/// must discard the state of the handler.
 async fn decide(
     handler: &mut dyn Handler,
     triage: &mut BatchTriage<'_>,
@@ -68,7 +75,14 @@ async fn decide(
     part: &Range<usize>,
 ) -> Result<Vec<(Tag, Settle)>, Error> {
     triage.begin_part(batch, part).await?;
-    let decided = handler.handle(batch, part.clone(), triage).await;
+    let outcome = AssertUnwindSafe(handler.handle(batch, part.clone(), triage)).catch_unwind().await;
+    let decided = match outcome {
+        Ok(decided) => decided,
+        Err(panic) => {
+            triage.count_failure(batch, part).await;
+            resume_unwind(panic);
+        }
+    };
     if let Err(error) = &decided {
         triage.failed(batch, part, error).await;
     }

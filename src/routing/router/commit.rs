@@ -99,16 +99,26 @@ async fn count_withdrawals(tx: &mut Tx, decided: &[&Item]) -> Result<(), Error> 
     Ok(())
 }
 
-/// Closes the dead letters that this batch replayed, and releases the dead letters waiting behind them with the same partition
-/// key. Returns the ledger entries to append. Reconciliation then counts each replay instead of the original publication.
+/// Closes the dead letters that this batch replayed, unless they failed again, and releases the dead letters waiting behind them
+/// with the same partition key. Returns the ledger entries to append. Call it after storing the batch's dead letters and counts.
 async fn close_dead_letters(tx: &mut Tx, decided: &[&Item]) -> Result<Vec<Entry>, Error> {
     let replayed: Vec<_> = decided.iter().filter_map(|item| Some((item, item.dead_letter.as_ref()?))).collect();
     if replayed.is_empty() {
         return Ok(Vec::new());
     }
-    replay::close_replayed(tx, replayed.iter().map(|(_, dead_letter)| dead_letter.id.as_str())).await?;
-    let occurrences: Vec<&str> = replayed.iter().map(|(_, dead_letter)| dead_letter.occurrence.as_str()).collect();
-    arrival::delete(tx, &occurrences).await?;
+    let (mut closed, mut recounted, mut replaced) = (Vec::new(), Vec::new(), Vec::new());
+    for (item, dead_letter) in &replayed {
+        // A replay that an earlier release published has a new occurrence, which is counted instead of the first.
+        let is_legacy = dead_letter.occurrence != item.event.occurrence.as_str();
+        let occurrences = if is_legacy { &mut replaced } else { &mut recounted };
+        occurrences.push(dead_letter.occurrence.as_str());
+        if is_legacy || !matches!(item.outcome, RouteOutcome::Parked(_) | RouteOutcome::Rejected(_)) {
+            closed.push(dead_letter.id.as_str());
+        }
+    }
+    replay::close_replayed(tx, closed.into_iter()).await?;
+    arrival::recount_parked(tx, &recounted).await?;
+    arrival::delete(tx, &replaced).await?;
     replay::release_followers(tx, "route", "", replayed.iter().map(|(item, _)| item.event.partitionkey.as_str())).await
 }
 

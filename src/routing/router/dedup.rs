@@ -11,7 +11,7 @@ use crate::repository::{self, StoredState};
 use db::{Error, Store};
 use dead_letters::{
     hold::{self, BatchDeadLetters, KeyedDeadLetter},
-    replay::replay_occurrence,
+    replay::legacy_replay_occurrence,
 };
 use errors::Fault;
 use model::{
@@ -41,6 +41,9 @@ pub(crate) struct BatchState {
     hash_only: FxHashSet<String>,
     /// For payments: the highest known sequence below that of the latest version.
     previous_sequences: FxHashMap<String, i64>,
+    /// The occurrences that earlier batches counted.
+    counted: FxHashSet<Occurrence>,
+    /// The occurrences of this batch so far.
     seen: FxHashSet<Occurrence>,
     dead_letters: BatchDeadLetters,
     /// The partition keys for which a record of this batch was parked.
@@ -55,7 +58,7 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<BatchState,
     let (mut batch_state, mut blocked_keys) = (BatchState::default(), FxHashSet::default());
     for state in stored.iter() {
         match state {
-            StoredState::Counted { occurrence } => drop(batch_state.seen.insert(occurrence.into())),
+            StoredState::Counted { occurrence } => drop(batch_state.counted.insert(occurrence.into())),
             StoredState::Latest { object, content_key, sequence, case_state, area, ordinal, is_hash_only } => {
                 if is_hash_only {
                     batch_state.hash_only.insert(object.to_owned());
@@ -86,18 +89,19 @@ pub(crate) fn deduplicate(items: &mut [Item], state: &mut BatchState) {
     // A record needs an ordinal only if there are dead letters to order it against.
     let needs_ordinals = state.newest_ordinal > 0 || items.iter().any(|item| !matches!(item.outcome, RouteOutcome::Open));
     for (item, ordinal) in items.iter_mut().zip(dead_letters::next_ordinal().max(state.newest_ordinal + 1)..) {
-        if !state.seen.insert(item.event.occurrence.clone()) || state.was_replayed(&item.event) {
+        item.dead_letter = state.own_dead_letter(&item.event);
+        // A replay has the occurrence of its dead letter, which is already counted. Without a replay in progress, a message
+        // with a dead letter is a redelivery, or its replay was stopped after it was published.
+        let is_due = item
+            .dead_letter
+            .as_ref()
+            .map_or_else(|| !state.counted.contains(&item.event.occurrence), KeyedDeadLetter::is_underway);
+        if !state.seen.insert(item.event.occurrence.clone()) || !is_due {
             item.outcome = RouteOutcome::Seen;
             continue;
         }
-        item.dead_letter = state.replayed_dead_letter(&item.event);
         item.ordinal =
             item.dead_letter.as_ref().map(|dead_letter| dead_letter.ordinal).or_else(|| needs_ordinals.then_some(ordinal));
-        if item.dead_letter.as_ref().is_some_and(|dead_letter| !dead_letter.is_underway()) {
-            // Its replay was stopped after the message was published.
-            item.outcome = RouteOutcome::Seen;
-            continue;
-        }
         if item.event.backfill.is_some() {
             if matches!(item.outcome, RouteOutcome::Open) && !state.is_latest(item) {
                 item.outcome = RouteOutcome::Superseded;
@@ -139,19 +143,13 @@ pub(crate) fn blocked_outcome() -> RouteOutcome {
 }
 
 impl BatchState {
-    /// Returns whether this publication of the event (identified by its `occurrence` id) was dead-lettered and has since been
-    /// replayed. Reconciliation then counts the replay instead of this publication.
-    fn was_replayed(&self, event: &Event) -> bool {
-        let dead_letters = self.dead_letters.of_event(event.partitionkey.as_str(), event.id.as_str());
-        dead_letters
-            .iter()
-            .any(|dead_letter| dead_letter.state == "replayed" && dead_letter.occurrence == event.occurrence.as_str())
-    }
-
-    /// Returns the dead letter that this event is a replay of, or `None` if it is not a replay.
-    fn replayed_dead_letter(&self, event: &Event) -> Option<KeyedDeadLetter> {
-        let dead_letters = self.dead_letters.of_event(event.partitionkey.as_str(), event.id.as_str());
-        dead_letters.iter().find(|dead_letter| replay_occurrence(&event.id, &dead_letter.occurrence) == event.occurrence).cloned()
+    /// Returns the router's dead letter of this publication of the event (identified by its `occurrence` id), in any state.
+    fn own_dead_letter(&self, event: &Event) -> Option<KeyedDeadLetter> {
+        let all = self.dead_letters.of_event(event.partitionkey.as_str(), event.id.as_str());
+        let same = all.iter().find(|dead_letter| dead_letter.occurrence == event.occurrence.as_str());
+        let legacy =
+            || all.iter().find(|dead_letter| legacy_replay_occurrence(&event.id, &dead_letter.occurrence) == event.occurrence);
+        same.or_else(legacy).cloned()
     }
 
     /// Checks a new version of a case record, such as an assistance application, against its previous workflow state, and

@@ -49,7 +49,7 @@ async fn dead_letters_list_every_error(db: Db) {
     assert_eq!(pipeline.replay(Filter::default()).await, 1, "a row that could not be mapped is read again from its source");
     pipeline.settle().await;
     assert_eq!(pipeline.books().await, "4 received, 2 delivered, 2 rejected");
-    assert_eq!((pipeline.dead_letters("replayed").await.len(), pipeline.dead_letters("rejected").await.len()), (1, 2));
+    assert_eq!((pipeline.dead_letters("replayed").await.len(), pipeline.dead_letters("rejected").await.len()), (0, 2));
 }
 
 async fn replay_does_not_undo_a_correction_with_the_same_sequence(db: Db) {

@@ -6,6 +6,9 @@
 //! A dead letter is `replaying` until it is published, `underway` until the router or lane has processed it, and then
 //! `replayed`. Until then it blocks its key (see [`crate::hold`]). Afterwards, the dead letters waiting behind it are
 //! replayed automatically.
+//!
+//! A replay is idempotent, because it keeps the message's ids. The router may have published a record's copies before it failed
+//! and parked the record. The replay then produces the same delivery ids, and the lanes skip those that have a receipt.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -128,9 +131,9 @@ async fn revert_replay(tx: &mut Tx, keys: Option<&Keys>, which: Unmark<'_>) -> R
     Ok(rows.len())
 }
 
-/// Derives a new occurrence ID (the ID of one appearance of a record) for replaying a dead letter of the routing stage. With
-/// its old `occurrence`, the router would drop it as a duplicate.
-pub fn replay_occurrence(event: &EventId, occurrence: &str) -> Occurrence {
+/// Derives the occurrence ID under which earlier releases replayed a dead letter of the routing stage. Such a message may still
+/// be on the bus after an upgrade.
+pub fn legacy_replay_occurrence(event: &EventId, occurrence: &str) -> Occurrence {
     Occurrence::derive(event, &format!("replay/{occurrence}"))
 }
 
@@ -210,15 +213,14 @@ fn message(row: &MarkedDeadLetter, keys: &Keys) -> Option<Message> {
         let id = event.deliveryid.as_ref()?.as_str().to_owned();
         return Some(Message { route: Route::Deliver(SubscriptionId::new(row.subscription.as_str())), id, body: body.into() });
     }
-    replay_record_message(&body, &row.occurrence)
+    replay_record_message(&body)
 }
 
-/// Builds the bus message that replays a dead letter of the routing stage, with a new occurrence ID. Returns `None` if `body`
-/// is not a valid event. It parses as strictly as the router, because reserialising would let a record with a duplicate field
-/// pass with one of its values.
-fn replay_record_message(body: &[u8], occurrence: &str) -> Option<Message> {
-    let mut event: Event = serde_json::from_value(strict(body, &Limits::default()).ok()?).ok()?;
-    event.occurrence = replay_occurrence(&event.id, occurrence);
+/// Builds the bus message that replays a dead letter of the routing stage. Returns `None` if `body` is not a valid event. It
+/// parses as strictly as the router, because reserialising would let a record with a duplicate field pass with one of its
+/// values.
+fn replay_record_message(body: &[u8]) -> Option<Message> {
+    let event: Event = serde_json::from_value(strict(body, &Limits::default()).ok()?).ok()?;
     Some(Message::record(&event))
 }
 
@@ -232,7 +234,7 @@ mod tests {
         let event = Event::new("funeral", "e1".into(), "donation", json!({ "amount": "9.00" }));
         let once = String::from_utf8(event.to_bytes()).unwrap();
         let twice = once.replace(r#""amount":"#, r#""amount":"500.00","amount":"#);
-        assert!(replay_record_message(once.as_bytes(), "o1").is_some());
-        assert!(replay_record_message(twice.as_bytes(), "o1").is_none());
+        assert!(replay_record_message(once.as_bytes()).is_some());
+        assert!(replay_record_message(twice.as_bytes()).is_none());
     }
 }

@@ -39,6 +39,15 @@ impl ReceivedRecord {
     }
 }
 
+/// Returns the records that the router received in `lines`, except those that it dead-lettered. A replay has the same occurrence
+/// and a later entry of its own, and only that entry lists the deliveries whose receipts must be deleted.
+fn routed_records(lines: &[LedgerRow]) -> Vec<ReceivedRecord> {
+    let is_dead_lettered =
+        |index: usize| lines.get(index + 1).is_some_and(|next| next.is(Kind::Parked) || next.is(Kind::Rejected));
+    let routed = lines.iter().enumerate().filter(|(index, line)| line.is(Kind::Received) && !is_dead_lettered(*index));
+    routed.filter_map(|(_, line)| ReceivedRecord::of(line)).collect()
+}
+
 /// Deletes the per-record reconciliation rows (`arrival`) and delivery receipts of records that were delivered before `before`
 /// (Unix milliseconds) and whose ledger entries are archived. Returns the number of records purged.
 ///
@@ -60,8 +69,7 @@ pub async fn forget(store: &Store, before: i64, cancel: &CancellationToken) -> R
                 continue;
             }
         };
-        let records: Vec<ReceivedRecord> =
-            lines.iter().filter(|line| line.is(Kind::Received)).filter_map(ReceivedRecord::of).collect();
+        let records = routed_records(&lines);
         drop(lines);
         let mut awaited = None;
         for page in records.chunks(PAGE) {

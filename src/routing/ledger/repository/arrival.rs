@@ -139,6 +139,17 @@ pub async fn add_parked(tx: &mut Tx, dead_letters: &BTreeMap<&str, i64>, sign: i
     tx.execute(sql, &[Arg::rows(dead_letters), sign.into()]).await.map(drop)
 }
 
+/// Removes the router's earlier dead letter from the counters of replayed records, and keeps what the lanes have counted. Each
+/// dead letter counts as one open and parked delivery, so both counters drop by the number that are no longer parked.
+pub async fn recount_parked(tx: &mut Tx, occurrences: &[&str]) -> Result<(), Error> {
+    let parked =
+        "(SELECT COUNT(*) FROM dead WHERE dead.occurrence = arrival.occurrence AND COALESCE(dead.state = 'parked', FALSE))";
+    let sql = format!(
+        "UPDATE arrival SET open = open - parked + {parked}, parked = {parked} WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}})"
+    );
+    tx.execute(&sql, &[Arg::rows(occurrences)]).await.map(drop)
+}
+
 /// Marks records as rejected in the reconciliation after their dead letters were discarded. `dead_letters` maps each record's
 /// occurrence ID to its number of discarded dead letters. If the record has parked (dead-lettered) deliveries, that number is
 /// subtracted from both its unfinished and its parked deliveries.
@@ -283,8 +294,8 @@ pub async fn are_all_routed(store: &Store, occurrences: &[Occurrence]) -> Result
 }
 
 /// Returns whether none of these `occurrences` (appearances of records at their source) has a delivery in flight. Parked
-/// deliveries do not count. An occurrence without an `arrival` row counts as settled, because dead letter replay and retention
-/// both delete those rows.
+/// deliveries do not count. An occurrence without an `arrival` row counts as settled, because retention deletes the rows of
+/// settled records.
 pub async fn are_all_settled(store: &Store, occurrences: &[Occurrence]) -> Result<bool, Error> {
     let sql = "SELECT value ->> 0 FROM {rows} CROSS JOIN arrival WHERE occurrence = value ->> 0 AND open > parked LIMIT 1";
     let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
