@@ -215,15 +215,6 @@ pub async fn increment_rules_revision(tx: &mut Tx) -> Result<(), Error> {
     tx.put(NEXT_RULES_REVISION, Vec::new()).await
 }
 
-/// Increments the counter of saved results of the supervision (fraud detection) rules if it is still `expected`. Returns false
-/// if another process has saved results in the meantime.
-///
-/// # Errors
-/// The database failed.
-pub async fn increment_rules_revision_from(tx: &mut Tx, expected: i64) -> Result<bool, Error> {
-    Ok(tx.execute(&format!("{NEXT_RULES_REVISION} WHERE identity_turn.turn = $1"), &[expected.into()]).await? > 0)
-}
-
 /// A merge that supervision has not processed yet.
 pub struct UnsupervisedMerge {
     pub old_key: String,

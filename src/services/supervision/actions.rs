@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{NO_ALERT, causes, list};
+use super::{NO_ALERT, causes, concurrency::Footprint, list};
 use db::{Error, Store, Tx};
 use errors::{Code, Fault};
 use identity::repository::persons;
@@ -139,13 +139,14 @@ async fn suppress_without_audit(store: &Store, id: &str, note: &str) -> Result<b
 /// Returns whether an alert's stored evidence still lists the same records as when the officer loaded `task`. Closing or
 /// suppressing the alert covers exactly those records.
 ///
-/// It also increments the rules revision, so that rule evaluations in progress are discarded. They could add evidence on the
-/// assumption that the alert is open.
+/// It also registers the action as a result, so that rule evaluations in progress skip the alert's record. They could add
+/// evidence on the assumption that the alert is open.
 async fn has_same_causes(tx: &mut Tx, task: &AlertTask) -> Result<bool, Error> {
     // This blocks new results until commit, and must come before any lock on an alert.
     persons::increment_rules_revision(tx).await?;
-    let evidence = facts::evidence_of_alert(tx, &task.id).await?;
-    Ok(task.causes.as_ref().is_none_or(|shown| evidence.is_none_or(|evidence| causes::digest(&evidence) == *shown)))
+    let Some(stored) = facts::evidence_of_alert(tx, &task.id).await? else { return Ok(false) };
+    Footprint { written: [stored.object_id.as_str()].into_iter().collect(), ..Footprint::default() }.append(tx).await?;
+    Ok(task.causes.as_ref().is_none_or(|shown| causes::digest(&stored.evidence) == *shown))
 }
 
 async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionRequest<'_>) -> Result<bool, Error> {

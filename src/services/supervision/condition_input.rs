@@ -14,7 +14,7 @@ pub(super) type FactView<'a> = (&'a LoadedFact, Value);
 
 /// Returns the current version of each of a person's records, paired with the JSON that rule conditions see.
 pub(super) fn current_facts<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec<FactView<'a>> {
-    let facts = unit.facts.iter().map(|&(index, relation)| (&batch.facts[index], relation));
+    let facts = unit.facts.iter().map(|&(index, relation)| (&*batch.facts[index], relation));
     let mut facts: Vec<FactView<'a>> =
         facts.map(|(fact, relation)| (fact, fact_view(fact, &fact.body, relation, unit))).collect();
     add_reversals(&mut facts);
@@ -25,7 +25,7 @@ pub(super) fn current_facts<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec
 /// Returns a person's earlier assistance cases: ended cases whose key the source system has since reused for a new case. Each
 /// result pairs the current record with the earlier case's JSON, as rule conditions see it.
 pub(super) fn earlier_cases<'a>(batch: &'a FactBatch, unit: &PersonFacts) -> Vec<FactView<'a>> {
-    let facts = unit.facts.iter().map(|&(index, relation)| (&batch.facts[index], relation));
+    let facts = unit.facts.iter().map(|&(index, relation)| (&*batch.facts[index], relation));
     facts
         .flat_map(|(fact, relation)| fact.earlier.iter().map(move |body| (fact, fact_view(fact, body, relation, unit))))
         .collect()

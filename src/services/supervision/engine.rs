@@ -16,9 +16,11 @@ use super::{
     batch_result::BatchResult,
     causes,
     evaluate::{MAX_STEPS, evaluate_unit},
-    gather::{FactBatch, due_of_crowds, due_of_same_persons, gather, gather_around},
+    gather::{DueMarks, FactBatch, FactGraph, Scope},
     pages::FactPages,
+    repository::{self, DuePage},
     rule::Rule,
+    shards,
 };
 use db::{Error, Rows, Store, sealed};
 use errors::Fault;
@@ -29,29 +31,42 @@ use model::{china::keyed_hash::KeyedHash, clock};
 use settings::keys::Keys;
 use telemetry::record;
 use versions::facts::{alert, mark_due};
-use versions::repository::facts::{self, EvaluatedFact};
+use versions::repository::facts::{self, ObjectAlert};
 
-/// Number of changed facts per batch.
-const BATCH_SIZE: i64 = 256;
-/// Pause when no record awaits evaluation, and before retrying a failed batch.
+/// Number of due facts that a batch starts from. It adds the other due facts of the same persons, households and accounts.
+const PAGE_SIZE: usize = 512;
+/// Number of merges, and of splits, that are followed before a batch.
+const IDENTITY_CHANGES: i64 = 1_024;
+/// Pause when the engine has caught up, and before retrying a failed batch.
 const PAUSE: Duration = Duration::from_secs(1);
-/// A bus backlog above this many records counts as a bulk load. During a load, the engine pauses after each batch for `THROTTLE_FACTOR`
-/// times the batch's duration.
+/// A bus backlog above this many records counts as a bulk load.
 const BACKLOG_THRESHOLD: u64 = 10_000;
-const THROTTLE_FACTOR: u32 = 9;
+/// After reading a crowd for only a few changes, the engine pauses for this many times the batch's duration.
+const CROWD_PAUSE_FACTOR: u32 = 9;
 const MAX_THROTTLE_PAUSE: Duration = Duration::from_secs(30);
 /// A person with more facts than this is treated as a crowd, such as an account that pays a whole county.
 const LARGE_UNIT_FACTS: usize = 2_000;
 /// Pause after a batch in which no record could be marked as evaluated.
 const CONFLICT_PAUSE: Duration = Duration::from_millis(100);
 
+/// What one batch tells about the remaining work.
+struct Progress {
+    /// True if more facts may be due already.
+    has_more: bool,
+    /// True if the batch read a person with more than `LARGE_UNIT_FACTS` records, and fewer than a tenth of the batch's records
+    /// had changed.
+    was_expensive: bool,
+}
+
 /// Evaluates supervision rules against stored facts and raises alerts.
 pub struct RuleEngine {
     store: Store,
     keys: Keys,
     rules: Arc<[Rule]>,
-    /// Held during a batch, so that two tasks do not process the same facts.
-    batch: Mutex<()>,
+    /// The shard key at which the next batch starts. It is locked during a batch, so that two tasks do not process the same
+    /// facts.
+    cursor: Mutex<String>,
+    pub(super) page_size: usize,
     /// The VRL step budget for one rule on one person.
     pub(super) steps: u64,
     /// True if the engine slows down while many records wait for the routers.
@@ -60,10 +75,18 @@ pub struct RuleEngine {
 
 impl RuleEngine {
     pub fn new(store: Store, keys: Keys, rules: impl Into<Arc<[Rule]>>) -> Self {
-        Self { store, keys, rules: rules.into(), batch: Mutex::default(), steps: MAX_STEPS, yields_to_routers: false }
+        Self {
+            store,
+            keys,
+            rules: rules.into(),
+            cursor: Mutex::default(),
+            page_size: PAGE_SIZE,
+            steps: MAX_STEPS,
+            yields_to_routers: false,
+        }
     }
 
-    /// Makes the engine slow down during a bulk load. Use it in a process that also routes records.
+    /// Makes the engine work only half of the time during a bulk load. Use it in a process that also routes records.
     #[must_use]
     pub fn yielding_to_routers(self) -> Self {
         Self { yields_to_routers: true, ..self }
@@ -75,11 +98,8 @@ impl RuleEngine {
     pub fn run(self: Arc<Self>, owned: watch::Receiver<Vec<u16>>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             while !cancel.is_cancelled() {
-                if owned.borrow().is_empty() {
-                    clock::pause(PAUSE, &cancel).await;
-                    continue;
-                }
-                let pause = self.run_batch().await.unwrap_or_else(|error| {
+                let shards = owned.borrow().clone();
+                let pause = self.run_batch(&shards).await.unwrap_or_else(|error| {
                     tracing::warn!(%error, "supervision batch failed, retrying");
                     record::upkeep_failed("supervision");
                     PAUSE
@@ -89,100 +109,98 @@ impl RuleEngine {
         })
     }
 
-    /// Runs the supervision rules on one batch of changed records, and returns how long to pause afterwards.
+    /// Runs the supervision rules on one batch of changed records in `shards`, and returns how long to pause afterwards.
     ///
-    /// The engine throttles itself in two situations, where a crowd is a person with more than `LARGE_UNIT_FACTS` records:
-    /// - During a bulk load. It would take a quarter of the machine from the routers, and would reread a person's facts for
-    ///   each record still to come.
-    /// - After reading a crowd for only a few new facts, unless other facts are waiting. The crowd would otherwise be reread
-    ///   endlessly while its records trickle in.
-    pub(super) async fn run_batch(&self) -> Result<Duration, Error> {
-        let (started, since) = (Instant::now(), clock::millis());
-        let Some(was_expensive) = self.step().await? else { return Ok(PAUSE) };
+    /// - While more facts are due, there is no pause. An engine that yields to routers pauses during a bulk load for as long
+    ///   as the batch took.
+    /// - An engine that has caught up pauses for a second, because many small batches cost more than a large one.
+    /// - It pauses longer after reading a crowd for only a few new facts. The crowd would otherwise be reread endlessly while
+    ///   its records trickle in.
+    pub(super) async fn run_batch(&self, shards: &[u16]) -> Result<Duration, Error> {
+        let started = Instant::now();
+        let Some(progress) = self.step(shards).await? else { return Ok(PAUSE) };
         let elapsed = started.elapsed();
-        let should_throttle = self.yields_to_routers && books::waiting(&self.store).await? > BACKLOG_THRESHOLD
-            || was_expensive && !self.is_due_since(since).await?;
-        Ok(if should_throttle { (elapsed * THROTTLE_FACTOR).min(MAX_THROTTLE_PAUSE) } else { Duration::ZERO })
+        Ok(if progress.has_more {
+            let yields = self.yields_to_routers && books::waiting(&self.store).await? > BACKLOG_THRESHOLD;
+            if yields { elapsed.min(MAX_THROTTLE_PAUSE) } else { Duration::ZERO }
+        } else if progress.was_expensive {
+            (PAUSE + elapsed * CROWD_PAUSE_FACTOR).min(MAX_THROTTLE_PAUSE)
+        } else {
+            PAUSE
+        })
     }
 
-    async fn is_due_since(&self, time: i64) -> Result<bool, Error> {
-        Ok(facts::oldest_due(&self.store).await?.is_some_and(|due| due <= time))
-    }
-
-    /// Runs the supervision rules and saves their alerts until no record awaits evaluation.
+    /// Runs the supervision rules and saves their alerts until no record in any shard awaits evaluation.
     ///
     /// # Errors
     /// The database failed.
     pub async fn drain(&self) -> Result<(), Error> {
-        while self.step().await?.is_some() {}
+        let shards = shards::all();
+        while self.step(&shards).await?.is_some() {}
         Ok(())
     }
 
-    /// Runs the supervision rules on one batch of changed records and saves the alerts. Returns `None` if no record awaits
-    /// evaluation, and otherwise whether the batch was expensive: it read a very large set of records for few changes.
-    async fn step(&self) -> Result<Option<bool>, Error> {
-        let _guard = self.batch.lock().await;
-        self.follow_merges().await?;
-        self.follow_splits().await?;
-        let Some(result) = self.evaluate_due().await? else { return Ok(None) };
-        let BatchResult { all_decrypted, is_expensive, .. } = result;
+    /// Runs the supervision rules on one batch of changed records in `shards` and saves the alerts. Returns `None` if there
+    /// is no work. The owner of shard 0 first follows merges and splits.
+    async fn step(&self, shards: &[u16]) -> Result<Option<Progress>, Error> {
+        let mut cursor = self.cursor.lock().await;
+        let mut page = self.due_page(shards, &cursor).await?;
+        if page.has_identity_changes {
+            self.follow_merges().await?;
+            self.follow_splits().await?;
+            page = self.due_page(shards, &cursor).await?;
+        }
+        let has_more = page.is_full || page.has_identity_changes;
+        let Some(last_key) = page.last_key else {
+            if has_more {
+                tokio::time::sleep(CONFLICT_PAUSE).await;
+            }
+            return Ok(has_more.then_some(Progress { has_more, was_expensive: false }));
+        };
+        *cursor = shards::after(&last_key);
+        let result = self.evaluate_due(page.facts.into_iter().collect()).await?;
+        let BatchResult { batch, due, .. } = &result;
+        let all_decrypted = batch.undecryptable.is_empty();
+        let was_expensive =
+            batch.units.iter().any(|unit| unit.facts.len() > LARGE_UNIT_FACTS) && batch.facts.len() > 10 * due.len();
         if !result.save(&self.store).await? {
             tokio::time::sleep(CONFLICT_PAUSE).await;
         }
-        if all_decrypted { Ok(Some(is_expensive)) } else { Err(sealed::decryption_error()) }
+        if all_decrypted { Ok(Some(Progress { has_more, was_expensive })) } else { Err(sealed::decryption_error()) }
     }
 
-    /// Runs the supervision rules on the records that have waited longest for evaluation, without saving the result. Returns
-    /// `None` if no record is waiting.
-    pub(super) async fn evaluate_due(&self) -> Result<Option<BatchResult>, Error> {
+    /// Reads the next due facts of `shards`, starting at the shard key `cursor`.
+    pub(super) async fn due_page(&self, shards: &[u16], cursor: &str) -> Result<DuePage, Error> {
+        repository::due_page(&self.store, &shards::sweep(shards, cursor), shards.contains(&0), self.page_size).await
+    }
+
+    /// Runs the supervision rules on the persons that the facts in `page` affect, without saving the result.
+    pub(super) async fn evaluate_due(&self, page: DueMarks) -> Result<BatchResult, Error> {
         let revision = persons::rules_revision(&self.store).await?;
-        let first = facts::longest_due(&self.store, BATCH_SIZE).await?;
-        if first.is_empty() {
-            return Ok(None);
+        let mut graph = FactGraph::new(&self.store, &self.keys);
+        let (mut scope, mut due) = graph.claim(page).await?;
+        // A merge marks all facts of a crowd, and these marks cannot be claimed. Start again from all of them, or the crowd
+        // would be evaluated once for each page.
+        let unclaimed = graph.unclaimed(&due);
+        if unclaimed.len() > self.page_size {
+            due.extend(unclaimed);
+            graph = FactGraph::new(&self.store, &self.keys);
+            (scope, due) = graph.claim(due).await?;
         }
-        let mut due = due_of_same_persons(&self.store, first).await?;
-        let mut objects: Vec<String> = due.keys().cloned().collect();
-        let mut batch = gather_around(&self.store, &self.keys, &objects).await?;
-        let mut more = due_of_crowds(&self.store, &batch, LARGE_UNIT_FACTS).await?;
-        more.retain(|(object, _)| !due.contains_key(object));
-        // Include all of a crowd's changed facts, or the crowd would be evaluated again for each batch of them.
-        if more.len() > usize::try_from(BATCH_SIZE).unwrap_or_default() {
-            drop(batch);
-            due.extend(more);
-            objects = due.keys().cloned().collect();
-            batch = gather_around(&self.store, &self.keys, &objects).await?;
-        }
-        let mut found = self.evaluate_batch(&batch);
+        let batch = graph.batch(&scope);
+        let mut found = self.evaluate_batch(&batch, &|_| true);
         let reopened = causes::merge_with_stored(&self.store, &self.rules, &batch, &mut found.alerts).await?;
-        let (gone, unmatched) = self.resolved_alerts(&batch, &objects, &reopened, &mut found).await?;
-        // Facts that cannot be decrypted go to the back of the queue, so that they block nothing else.
-        let now = clock::millis();
-        let all_decrypted = batch.undecryptable.is_empty();
-        let is_expensive =
-            batch.units.iter().any(|unit| unit.facts.len() > LARGE_UNIT_FACTS) && batch.facts.len() > 10 * due.len();
-        let evaluated = due.into_iter().map(|(object_id, was_due)| {
-            let due = if batch.undecryptable.contains(&object_id) { now } else { 0 };
-            EvaluatedFact { object_id, was_due, due }
-        });
+        let (gone, unmatched) = self.resolved_alerts(&mut graph, &batch, &due, &reopened, &mut found).await?;
         for (rule, fault) in &found.failed {
             tracing::warn!(code = %fault.code, object = rule.as_str(), "a rule failed: run `civilhub supervise backtest` for details");
             record::upkeep_failed("supervision");
         }
-        Ok(Some(BatchResult {
-            revision,
-            reopened,
-            alerts: found.alerts.into_values().collect(),
-            gone,
-            unmatched,
-            evaluated: evaluated.collect(),
-            all_decrypted,
-            is_expensive,
-        }))
+        Ok(BatchResult { revision, graph, batch, due, reopened, alerts: found.alerts.into_values().collect(), gone, unmatched })
     }
 
     /// Queues the records of newly merged persons for re-evaluation, because the supervision rules must now see them together.
     async fn follow_merges(&self) -> Result<(), Error> {
-        let merged = persons::unsupervised_merges(&self.store, BATCH_SIZE).await?;
+        let merged = persons::unsupervised_merges(&self.store, IDENTITY_CHANGES).await?;
         if merged.is_empty() {
             return Ok(());
         }
@@ -195,7 +213,7 @@ impl RuleEngine {
     /// Queues the records of both persons of each new split for re-evaluation, because an alert on their combined records may
     /// hold for neither person.
     async fn follow_splits(&self) -> Result<(), Error> {
-        let split = changes::unsupervised_splits(&self.store, BATCH_SIZE).await?;
+        let split = changes::unsupervised_splits(&self.store, IDENTITY_CHANGES).await?;
         if split.is_empty() {
             return Ok(());
         }
@@ -205,33 +223,39 @@ impl RuleEngine {
         tx.commit().await
     }
 
-    /// Finds the open alerts that no longer apply. They concern records in `batch` or `objects`, and their rule no longer
+    /// Finds the open alerts that no longer apply. They concern records in `batch` or `due`, and their rule no longer
     /// raises them for any person. Alerts in `reopened` count as open.
     ///
-    /// Returns their IDs, and the IDs of the records with an open `NUMBER_NOT_USED` alert, which the router raises and no rule
+    /// Returns them, and the IDs of the records with an open `NUMBER_NOT_USED` alert, which the router raises and no rule
     /// does.
     async fn resolved_alerts(
         &self,
+        graph: &mut FactGraph,
         batch: &FactBatch,
-        objects: &[String],
+        due: &DueMarks,
         reopened: &[String],
         found: &mut Findings,
-    ) -> Result<(Vec<String>, Rows), Error> {
-        let evaluated = batch.facts.iter().map(|fact| &fact.object_id).chain(objects);
-        let mut open = facts::open_or_closed_alerts(&self.store, evaluated.collect()).await?;
+    ) -> Result<(Vec<ObjectAlert>, Rows), Error> {
+        let evaluated: FxHashSet<&String> = batch.facts.iter().map(|fact| &fact.object_id).chain(due.keys()).collect();
+        let mut open = facts::open_or_closed_alerts(&self.store, evaluated.into_iter().collect()).await?;
         open.retain(|stored| stored.is_open || reopened.contains(&stored.id));
+        let unmatched: Rows =
+            open.iter().filter(|stored| stored.rule == alert::NUMBER_NOT_USED).map(|stored| &stored.object_id).collect();
         let is_evaluated =
             |rule: &str| self.rules.iter().any(|known| known.definition.id == rule) && !found.failed.contains_key(rule);
         // Recheck alerts that accumulate causes too. A cause may no longer apply, such as a namesake's death, and part of a
         // household is not enough to tell.
         let needs_recheck = |id: &str| found.alerts.get(id).is_none_or(|alert| causes::accumulates_causes(&self.rules, alert));
         let mut candidates: Vec<_> =
-            open.iter().filter(|stored| is_evaluated(&stored.rule) && needs_recheck(&stored.id)).collect();
+            open.into_iter().filter(|stored| is_evaluated(&stored.rule) && needs_recheck(&stored.id)).collect();
         if !candidates.is_empty() {
             // The alert may still hold with the facts of a person outside this batch.
             let objects: Vec<String> = candidates.iter().map(|stored| stored.object_id.clone()).collect();
-            let all = gather_around(&self.store, &self.keys, &objects).await?;
-            let rechecked = self.evaluate_batch(&all);
+            let mut scope = Scope::default();
+            graph.load_around(&objects, &mut scope).await?;
+            let all = graph.batch(&scope);
+            let rules: FxHashSet<&String> = candidates.iter().map(|stored| &stored.rule).collect();
+            let rechecked = self.evaluate_batch(&all, &|rule| rules.contains(&rule.definition.id));
             candidates.retain(|stored| !all.undecryptable.contains(&stored.object_id));
             // An alert that still holds is updated to its current causes.
             let holding = candidates
@@ -244,9 +268,7 @@ impl RuleEngine {
                 !holds && !rechecked.failed.contains_key(&stored.rule) && !rechecked.skipped.contains(&stored.id)
             });
         }
-        let unmatched: Rows =
-            open.iter().filter(|stored| stored.rule == alert::NUMBER_NOT_USED).map(|stored| &stored.object_id).collect();
-        Ok((candidates.into_iter().map(|stored| stored.id.clone()).collect(), unmatched))
+        Ok((candidates, unmatched))
     }
 
     /// Runs the supervision rules on all stored records, and returns the alerts and rule errors without saving anything.
@@ -257,11 +279,14 @@ impl RuleEngine {
         let mut all = Findings::default();
         let mut pages = FactPages::default();
         while let Some(page) = pages.next(&self.store).await? {
-            let batch = gather(&self.store, &self.keys, &page.persons, &page.objects).await?;
+            let scope = Scope { persons: page.persons.into_iter().collect(), nameless: page.objects.into_iter().collect() };
+            let mut graph = FactGraph::new(&self.store, &self.keys);
+            graph.load(&scope).await?;
+            let batch = graph.batch(&scope);
             if !batch.undecryptable.is_empty() {
                 return Err(sealed::decryption_error());
             }
-            let found = self.evaluate_batch(&batch);
+            let found = self.evaluate_batch(&batch, &|_| true);
             all.evaluated += found.evaluated;
             all.condition_runs += found.condition_runs;
             all.failed.extend(found.failed);
@@ -296,7 +321,9 @@ impl RuleEngine {
         self.drain().await
     }
 
-    fn evaluate_batch(&self, batch: &FactBatch) -> Findings {
+    /// Runs the rules for which `is_wanted` is true on each unit of `batch`.
+    fn evaluate_batch(&self, batch: &FactBatch, is_wanted: &dyn Fn(&Rule) -> bool) -> Findings {
+        let wanted: Vec<&Rule> = self.rules.iter().filter(|rule| is_wanted(rule)).collect();
         let mut runtime = MapRuntime::new(&KeyedHash::new(&self.keys.hmac), clock::now());
         let mut found = Findings::default();
         for unit in &batch.units {
@@ -311,7 +338,7 @@ impl RuleEngine {
                 .filter(|fact| !fact.deleted)
                 .map(|fact| fact.dataset.as_str())
                 .collect();
-            let rules: Vec<&Rule> = self.rules.iter().filter(|rule| present.contains(rule.definition.of.as_str())).collect();
+            let rules: Vec<&Rule> = wanted.iter().copied().filter(|rule| present.contains(rule.definition.of.as_str())).collect();
             if !rules.is_empty() {
                 evaluate_unit(&rules, batch, unit, self.steps, &mut runtime, &mut found);
             }

@@ -8,6 +8,7 @@
 pub mod actions;
 mod batch_result;
 mod causes;
+mod concurrency;
 mod condition_input;
 pub mod engine;
 mod evaluate;
@@ -18,6 +19,7 @@ mod repository;
 pub mod rule;
 mod rule_lint;
 pub mod score;
+mod shards;
 #[cfg(test)]
 mod tests;
 mod unit;

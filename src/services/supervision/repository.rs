@@ -1,9 +1,17 @@
-//! Reads that join stored facts (owned by `versions`) with persons (owned by `identity`). Supervision owns no table.
+//! The table `supervision_result`, and reads that join stored facts (owned by `versions`) with persons (owned by `identity`).
 
 use std::collections::BTreeSet;
 
-use super::unit::Link;
-use db::{Arg, Error, Store};
+use super::{shards::KeyRange, unit::Link};
+use db::{Arg, Error, Store, Tx};
+
+/// The shard key of a fact. It must match the expression of the index `fact_due`.
+const SHARD_KEY: &str = "COALESCE(shard_key, substr(object_id, length(object_id) - 3))";
+
+/// Selects one row with a `due` of 0 if a merge or split has not been followed yet.
+const IDENTITY_CHANGES: &str = "SELECT '' AS object_id, CAST(0 AS BIGINT) AS due, '' AS k \
+     WHERE EXISTS (SELECT 1 FROM person_redirect WHERE looked = 0) \
+     OR EXISTS (SELECT 1 FROM identity_event WHERE looked = 0 AND kind = 'person.split')";
 
 /// Selects a page of persons. Each row has the key in the link and the person's current key.
 const PERSONS: &str = "SELECT k, COALESCE(r.new_key, k) FROM (SELECT DISTINCT value AS k FROM fact_link \
@@ -37,12 +45,77 @@ pub(super) async fn persons_after(store: &Store, after: &str, limit: i64) -> Res
     })
 }
 
-/// Returns the current keys of the persons that the records with the IDs in `objects` name or used to name.
-pub(super) async fn persons_named_by(store: &Store, objects: BTreeSet<&String>) -> Result<Vec<String>, Error> {
-    // `CROSS JOIN` forces SQLite to start with the few requested objects instead of all person links.
-    let sql = "SELECT DISTINCT COALESCE(r.new_key, l.value) FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l \
-               LEFT JOIN person_redirect r ON r.old_key = l.value WHERE l.object_id = g.id AND l.kind = 'person'";
-    Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
+/// The work that waits for an engine.
+#[derive(Default)]
+pub(super) struct DuePage {
+    /// The IDs of due records, each with the time at which it was marked.
+    pub facts: Vec<(String, i64)>,
+    /// The shard key of the last record.
+    pub last_key: Option<String>,
+    /// True if more records may be due.
+    pub is_full: bool,
+    /// True if a merge or split has not been followed yet.
+    pub has_identity_changes: bool,
+}
+
+/// Returns the first `limit` due facts in `ranges`, in the order of the ranges and of the shard keys. With `with_identity`, it
+/// also checks for new merges and splits. This is the only statement that an idle engine sends.
+pub(super) async fn due_page(store: &Store, ranges: &[KeyRange], with_identity: bool, limit: usize) -> Result<DuePage, Error> {
+    let mut parts: Vec<String> = with_identity.then(|| IDENTITY_CHANGES.to_owned()).into_iter().collect();
+    let mut args: Vec<Arg> = Vec::new();
+    for range in ranges {
+        let mut bound = |operator: &str, key: &str| {
+            args.push(key.into());
+            format!(" AND {SHARD_KEY} {operator} ${}", args.len())
+        };
+        let (from, to) = (bound(">=", &range.from), range.to.as_deref().map(|to| bound("<", to)).unwrap_or_default());
+        // The subquery hides the limit. PostgreSQL underestimates the range, and could otherwise read and sort all of it.
+        parts.push(format!(
+            "SELECT * FROM (SELECT object_id, due, {SHARD_KEY} AS k FROM fact WHERE due > 0{from}{to} \
+             ORDER BY {SHARD_KEY}, due LIMIT (SELECT {limit})) AS part"
+        ));
+    }
+    if parts.is_empty() {
+        return Ok(DuePage::default());
+    }
+    let rows = store.read(&format!("{} LIMIT {limit}", parts.join(" UNION ALL ")), &args).await?;
+    let due = || rows.iter().filter(|row| row.int(1) > 0);
+    Ok(DuePage {
+        facts: due().map(|row| (row.text(0), row.int(1))).collect(),
+        last_key: due().next_back().map(|row| row.text(2)),
+        is_full: rows.len() == limit,
+        has_identity_changes: rows.iter().any(|row| row.int(1) == 0),
+    })
+}
+
+/// The encoded sets of records that a saved result concerns.
+pub(super) struct SavedResult {
+    pub evaluated: String,
+    pub written: String,
+}
+
+/// Returns the results that were saved after `revision`, or `None` if one of them has been deleted. The transaction must have
+/// incremented the revision, and must not have appended its own result yet.
+pub(super) async fn results_since(tx: &mut Tx, revision: i64) -> Result<Option<Vec<SavedResult>>, Error> {
+    let sql = "SELECT t.turn, r.evaluated, r.written FROM identity_turn t \
+               LEFT JOIN supervision_result r ON r.revision > $1 AND r.revision < t.turn WHERE t.name = 'rules'";
+    let rows = tx.read(sql, &[revision.into()]).await?;
+    let expected = rows.first().and_then(|row| usize::try_from(row.int(0) - 1 - revision).ok());
+    let found = rows.iter().filter(|row| row.optional_str(1).is_some());
+    let results: Vec<SavedResult> = found.map(|row| SavedResult { evaluated: row.text(1), written: row.text(2) }).collect();
+    Ok((expected == Some(results.len())).then_some(results))
+}
+
+/// Stores a result under the current revision.
+pub(super) async fn append_result(tx: &mut Tx, result: SavedResult, at: i64) -> Result<(), Error> {
+    let sql = "INSERT INTO supervision_result (revision, at, evaluated, written) \
+               SELECT turn, CAST($1 AS BIGINT), $2, $3 FROM identity_turn WHERE name = 'rules'";
+    tx.put(sql, [at.into(), result.evaluated.into(), result.written.into()]).await
+}
+
+/// Deletes the results that were saved before `at`.
+pub(super) async fn delete_results_before(tx: &mut Tx, at: i64) -> Result<(), Error> {
+    tx.put("DELETE FROM supervision_result WHERE at < $1", [at.into()]).await
 }
 
 /// A record that names a person.
@@ -53,13 +126,13 @@ pub(super) struct NamingObject {
     pub object_id: String,
 }
 
-/// Loads the IDs of the records that name each person, ordered by record ID. `keys` has `(person, key)` pairs. Records that
+/// Loads the IDs of the records that name each person. `keys` has `(person, key)` pairs. Records that
 /// name `key`, or an old key that was merged into it, are returned under `person`.
 pub(super) async fn objects_naming(store: &Store, keys: &[(&String, &String)]) -> Result<Vec<NamingObject>, Error> {
     let sql = "WITH asked AS (SELECT value ->> 0 AS id, value ->> 1 AS k FROM {rows}), \
                same AS (SELECT id, k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.k) \
                SELECT s.id, s.k, l.object_id FROM same s CROSS JOIN fact_link l \
-               WHERE l.kind = 'person' AND l.value = s.k AND l.gone = 0 ORDER BY l.object_id";
+               WHERE l.kind = 'person' AND l.value = s.k AND l.gone = 0";
     let rows = store.read(sql, &[Arg::rows(keys)]).await?;
     Ok(rows.iter().map(|row| NamingObject { person: row.text(0), key: row.text(1), object_id: row.text(2) }).collect())
 }

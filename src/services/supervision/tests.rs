@@ -1,7 +1,7 @@
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::{actions, engine::RuleEngine, rule};
+use super::{actions, batch_result::BatchResult, engine::RuleEngine, rule};
 use db::Store;
 use model::{china::keyed_hash::KeyedHash, event::cloud_event::placeholder_event, schema::SchemaRegistry};
 use settings::keys::Keys;
@@ -16,6 +16,7 @@ mod false_positives;
 mod large_units;
 mod links;
 mod scheduling;
+mod shards;
 mod updates;
 
 /// Loads the repository's schemas.
@@ -61,6 +62,13 @@ impl Fixture {
 
     fn engine(&self, only: Option<&str>) -> RuleEngine {
         RuleEngine::new(self.store.clone(), Keys::dry_run(), built_in::rules(only))
+    }
+
+    /// Evaluates the due facts of `shards` without saving the result.
+    async fn evaluate(&self, shards: &[u16]) -> BatchResult {
+        let engine = self.engine(None);
+        let page = engine.due_page(shards, "").await.unwrap();
+        engine.evaluate_due(page.facts.into_iter().collect()).await.unwrap()
     }
 
     /// Runs the rules and returns the open alerts as `rule subject`.

@@ -1,5 +1,7 @@
 //! [`PersonFacts`]: the facts of one person, and how each fact relates to that person.
 
+use std::sync::Arc;
+
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
@@ -56,7 +58,7 @@ pub(super) struct PersonFacts {
 /// A value that records share: its kind (such as household or account) and the value itself.
 pub(super) type Link = (String, String);
 
-/// The IDs of the records that share each loaded link. Empty for a link that joins too many persons.
+/// The sorted IDs of the records that share each loaded link. Empty for a link that joins too many persons.
 pub(super) type LinkedObjects = FxHashMap<Link, Vec<String>>;
 
 /// The IDs of the records that name a person, and the person keys that they use.
@@ -71,7 +73,7 @@ pub(super) struct PersonObjects {
 pub(super) fn unit(
     person: String,
     own: &PersonObjects,
-    facts: &[LoadedFact],
+    facts: &[Arc<LoadedFact>],
     indexes: &FxHashMap<&str, usize>,
     links: &FxHashMap<String, Vec<Link>>,
     linked: &LinkedObjects,
@@ -103,7 +105,7 @@ pub(super) fn unit(
                 .flatten()
                 .any(|key| key.as_str().is_some_and(|key| own.keys.contains(key)))
     };
-    let uncovered = order.iter().map(|(index, _)| &facts[*index]).filter(left_out);
+    let uncovered = order.iter().map(|(index, _)| &*facts[*index]).filter(left_out);
     let uncovered = uncovered.filter_map(|fact| fact.body["household"].as_str().map(str::to_owned)).collect();
     PersonFacts { person, facts: order.iter().map(relation).collect(), uncovered, left_over }
 }
@@ -136,8 +138,10 @@ mod tests {
             earlier: Vec::new(),
             former_accounts: Vec::new(),
         };
-        let (facts, own) =
-            (ids.iter().map(fact).collect::<Vec<_>>(), PersonObjects { keys: FxHashSet::default(), objects: ids.clone() });
+        let (facts, own) = (
+            ids.iter().map(fact).map(Arc::new).collect::<Vec<_>>(),
+            PersonObjects { keys: FxHashSet::default(), objects: ids.clone() },
+        );
         let started = Instant::now();
         let unit = unit("p".to_owned(), &own, &facts, &indexes, &links, &linked);
         assert_eq!((unit.facts.len(), unit.left_over), (MAX_FACTS_PER_PERSON, ids.len() - MAX_FACTS_PER_PERSON));

@@ -34,11 +34,12 @@ pub struct Fact {
     pub is_first: bool,
 }
 
-const ADD: &str = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted) \
-     SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
-     value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0 FROM {rows} WHERE true";
+const ADD: &str = "INSERT INTO fact (object_id, dataset, system, subject, division, event_id, sequence, body, at, due, deleted, \
+     shard_key) SELECT value ->> 0, value ->> 1, value ->> 2, value ->> 3, value ->> 4, value ->> 5, CAST(value ->> 6 AS BIGINT), \
+     value ->> 7, CAST($2 AS BIGINT), CAST($2 AS BIGINT), 0, value ->> 8 FROM {rows} WHERE true";
 const OR_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET event_id = excluded.event_id, sequence = excluded.sequence, \
-     body = excluded.body, division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0";
+     body = excluded.body, division = excluded.division, at = excluded.at, due = excluded.due, deleted = 0, \
+     shard_key = excluded.shard_key";
 const ADD_LINKS: &str = "INSERT INTO fact_link (object_id, kind, value, gone) SELECT value ->> 0, value ->> 1, value ->> 2, 0 \
      FROM {rows} WHERE value ->> 1 <> ''";
 const OR_UPDATE_LINKS: &str = "ON CONFLICT (object_id, kind, value) DO UPDATE SET gone = 0 WHERE fact_link.gone = 1";
@@ -117,10 +118,16 @@ pub async fn mark_due(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
     if persons.is_empty() { Ok(()) } else { tx.put(sql, [persons.into(), clock::millis().into()]).await }
 }
 
+/// Returns the start of the key of a fact's first person, which determines its supervision shard.
+fn shard_key(fact: &Fact) -> Option<&str> {
+    let (_, person) = fact.links.iter().find(|(kind, _)| *kind == "person")?;
+    Some(person.get(..4).unwrap_or(person))
+}
+
 fn fact_rows(keys: &Keys, facts: &[&Fact]) -> Arg {
     Arg::rows(facts.iter().map(|fact| {
         let about = (&fact.object_id, &fact.dataset, &fact.system, &fact.subject, &fact.division, &fact.event_id);
-        (about, fact.sequence, keys.seal(&fact.body))
+        (about, fact.sequence, keys.seal(&fact.body), shard_key(fact))
     }))
 }
 
@@ -249,53 +256,6 @@ pub async fn institution_bodies_after(store: &Store, institution: &str, at: i64)
     Ok(store.read(sql, &[institution.into(), at.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Returns the earliest time (Unix milliseconds) at which a record was marked for evaluation by the supervision rules, or
-/// `None` if no record is waiting.
-///
-/// # Errors
-/// The database failed.
-pub async fn oldest_due(store: &Store) -> Result<Option<i64>, Error> {
-    Ok(store.read("SELECT due FROM fact WHERE due > 0 ORDER BY due LIMIT 1", &[]).await?.first().map(|row| row.int(0)))
-}
-
-fn object_and_due(row: &Row) -> (String, i64) {
-    (row.text(0), row.int(1))
-}
-
-/// Returns the `limit` records that have waited longest for evaluation by the supervision rules, each as its id and the time at
-/// which it was marked (Unix milliseconds).
-///
-/// # Errors
-/// The database failed.
-pub async fn longest_due(store: &Store, limit: i64) -> Result<Vec<(String, i64)>, Error> {
-    let sql = "SELECT object_id, due FROM fact WHERE due > 0 ORDER BY due, object_id LIMIT $1";
-    Ok(store.read(sql, &[limit.into()]).await?.iter().map(object_and_due).collect())
-}
-
-/// Returns up to `limit` records that await evaluation by the supervision rules and mention the same persons as the records
-/// `objects`, each as its id and the time at which it was marked.
-///
-/// # Errors
-/// The database failed.
-pub async fn due_of_same_persons(store: &Store, objects: Rows, limit: i64) -> Result<Vec<(String, i64)>, Error> {
-    let sql = "SELECT f.object_id, f.due FROM (SELECT DISTINCT l.value FROM (SELECT value ->> 0 AS id FROM {rows}) g \
-               CROSS JOIN fact_link l WHERE l.object_id = g.id AND l.kind = 'person' AND l.gone = 0) p \
-               CROSS JOIN fact_link o CROSS JOIN fact f \
-               WHERE o.kind = 'person' AND o.value = p.value AND f.object_id = o.object_id AND COALESCE(f.due > 0, FALSE) LIMIT $2";
-    Ok(store.read(sql, &[objects.into(), limit.into()]).await?.iter().map(object_and_due).collect())
-}
-
-/// Returns those of the records `objects` that await evaluation by the supervision rules, each as its id and the time at which
-/// it was marked.
-///
-/// # Errors
-/// The database failed.
-pub async fn due_among(store: &Store, objects: Rows) -> Result<Vec<(String, i64)>, Error> {
-    let sql =
-        "SELECT f.object_id, f.due FROM {rows} CROSS JOIN fact f WHERE f.object_id = value ->> 0 AND COALESCE(f.due > 0, FALSE)";
-    Ok(store.read(sql, &[objects.into()]).await?.iter().map(object_and_due).collect())
-}
-
 /// Marks the records with these ids for re-evaluation by the supervision rules. The caller must have locked their `fact` rows.
 ///
 /// # Errors
@@ -332,17 +292,6 @@ pub async fn mark_evaluated(tx: &mut Tx, facts: &[EvaluatedFact]) -> Result<u64,
     tx.execute(&format!("{sql}{skip_locked}"), &[rows]).await
 }
 
-/// Returns those of the record ids `objects` whose supervision fact (the values that the fraud rules read) currently mentions
-/// no person.
-///
-/// # Errors
-/// The database failed.
-pub async fn objects_without_persons(store: &Store, objects: &[String]) -> Result<Vec<String>, Error> {
-    let sql = "SELECT f.object_id FROM fact f WHERE f.object_id IN (SELECT value ->> 0 FROM {rows}) \
-               AND NOT EXISTS (SELECT 1 FROM fact_link l WHERE l.object_id = f.object_id AND l.kind = 'person' AND l.gone = 0)";
-    Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
-}
-
 /// Returns, in order, up to `limit` record ids after `after` whose supervision fact (the values that the fraud rules read)
 /// currently mentions no person.
 ///
@@ -373,13 +322,13 @@ pub struct SupervisedFact {
     pub deleted_on: String,
 }
 
-/// Loads and decrypts the supervision facts (values that the fraud rules read) of the records with these ids, ordered by id.
+/// Loads and decrypts the supervision facts (values that the fraud rules read) of the records with these ids.
 ///
 /// # Errors
 /// The database failed.
-pub async fn facts_to_supervise(store: &Store, keys: &Keys, objects: &BTreeSet<&String>) -> Result<Vec<SupervisedFact>, Error> {
+pub async fn facts_to_supervise(store: &Store, keys: &Keys, objects: &BTreeSet<String>) -> Result<Vec<SupervisedFact>, Error> {
     let sql = "SELECT object_id, dataset, system, subject, division, event_id, body, deleted, at, due, deleted_on FROM fact \
-               WHERE object_id IN (SELECT value ->> 0 FROM {rows}) ORDER BY object_id";
+               WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
     let fact = |row: &Row| SupervisedFact {
         object_id: row.text(0),
         dataset: row.text(1),
@@ -396,49 +345,74 @@ pub async fn facts_to_supervise(store: &Store, keys: &Keys, objects: &BTreeSet<&
     Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(fact).collect())
 }
 
-/// A record's link to a household, case, account or certificate. Links sort by their fields, in this order.
+/// Whether a link still connects its record to others.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum LinkState {
+    /// The record states the link.
+    Current,
+    /// A former account of an allowance. It still connects, because past payments went there.
+    FormerAccount,
+    Ended,
+}
+
+/// A record's link to a person, household, case, account or certificate. Links sort by their fields, in this order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectLink {
     pub object_id: String,
     pub kind: String,
     pub value: String,
-    /// True if the record no longer states the link.
-    pub is_former: bool,
+    pub state: LinkState,
 }
 
-/// Loads the households, cases, certificates and bank accounts that the records `objects` refer to. An account is identified by
-/// the hash of its number without hyphens. An allowance's former accounts are always included, and other former links only with
-/// `with_former`.
+/// Loads all current and former links of the records `objects`. A person is identified by the current key, and an account by
+/// the hash of its number without hyphens.
 ///
 /// # Errors
 /// The database failed.
-pub async fn links_of_objects(store: &Store, objects: Rows, with_former: bool) -> Result<Vec<ObjectLink>, Error> {
-    let sql = "SELECT l.object_id, l.kind, COALESCE(a.bare, l.value), l.gone FROM (SELECT value ->> 0 AS id FROM {rows}) g \
-               CROSS JOIN fact_link l LEFT JOIN fact_account a ON a.written = l.value WHERE l.object_id = g.id AND l.kind <> 'person' \
-               AND (l.gone <= $2 OR l.kind = 'account' AND (SELECT dataset FROM fact f WHERE f.object_id = l.object_id) = 'welfare-entitlement')";
-    let link =
-        |row: &Row| ObjectLink { object_id: row.text(0), kind: row.text(1), value: row.text(2), is_former: row.int(3) != 0 };
-    Ok(store.read(sql, &[objects.into(), i64::from(with_former).into()]).await?.iter().map(link).collect())
+pub async fn links_of_objects(store: &Store, objects: &BTreeSet<String>) -> Result<Vec<ObjectLink>, Error> {
+    let sql = "SELECT l.object_id, l.kind, COALESCE(CASE l.kind \
+               WHEN 'person' THEN (SELECT r.new_key FROM person_redirect r WHERE r.old_key = l.value) \
+               WHEN 'account' THEN (SELECT a.bare FROM fact_account a WHERE a.written = l.value) END, l.value), l.gone, \
+               CASE WHEN l.gone = 1 AND l.kind = 'account' THEN (SELECT dataset FROM fact f WHERE f.object_id = l.object_id) ELSE '' END \
+               FROM (SELECT value ->> 0 AS id FROM {rows}) g CROSS JOIN fact_link l WHERE l.object_id = g.id";
+    let link = |row: &Row| ObjectLink { object_id: row.text(0), kind: row.text(1), value: row.text(2), state: link_state(row) };
+    Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(link).collect())
 }
 
-/// A record that refers to a requested household, case, account or certificate.
+/// Reads a link's state from columns 3 and 4: `gone`, and for a former account the dataset of its record.
+fn link_state(row: &Row) -> LinkState {
+    match (row.int(3), row.optional_str(4)) {
+        (0, _) => LinkState::Current,
+        (_, Some("welfare-entitlement")) => LinkState::FormerAccount,
+        _ => LinkState::Ended,
+    }
+}
+
+/// A record that refers or once referred to a requested household, case, account or certificate.
 pub struct LinkedObject {
-    pub kind: String,
-    pub value: String,
     pub object_id: String,
+    /// False if the link has ended.
+    pub is_linked: bool,
 }
 
-/// Finds the records that currently refer to any of these households, cases, accounts or certificates, each given as `(kind,
-/// value)`. An allowance is also found by its former accounts.
+/// Finds the records that refer or once referred to any of these households, cases, accounts or certificates, each given as
+/// `(kind, value)`. Returns each record with its link. Returns nothing for a link that has more than `max_objects` records.
 ///
 /// # Errors
 /// The database failed.
-pub async fn objects_with_links(store: &Store, links: &BTreeSet<(String, String)>) -> Result<Vec<LinkedObject>, Error> {
-    let sql = "SELECT l.kind, l.value, l.object_id FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) n \
-               CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link \
-               AND (l.gone = 0 OR l.kind = 'account' AND (SELECT dataset FROM fact f WHERE f.object_id = l.object_id) = 'welfare-entitlement')";
-    let rows = store.read(sql, &[Arg::rows(links)]).await?;
-    Ok(rows.iter().map(|row| LinkedObject { kind: row.text(0), value: row.text(1), object_id: row.text(2) }).collect())
+pub async fn objects_with_links(
+    store: &Store,
+    links: &BTreeSet<&(String, String)>,
+    max_objects: Option<i64>,
+) -> Result<Vec<((String, String), LinkedObject)>, Error> {
+    let sql = "WITH n AS MATERIALIZED (SELECT kind, link FROM (SELECT value ->> 0 AS kind, value ->> 1 AS link FROM {rows}) g \
+               WHERE $2 < 1 OR (SELECT 1 FROM fact_link c WHERE c.kind = g.kind AND c.value = g.link LIMIT 1 OFFSET $2) IS NULL) \
+               SELECT l.kind, l.value, l.object_id, l.gone, \
+               CASE WHEN l.gone = 1 AND l.kind = 'account' THEN (SELECT dataset FROM fact f WHERE f.object_id = l.object_id) ELSE '' END \
+               FROM n CROSS JOIN fact_link l WHERE l.kind = n.kind AND l.value = n.link";
+    let rows = store.read(sql, &[Arg::rows(links), max_objects.unwrap_or(0).into()]).await?;
+    let member = |row: &Row| LinkedObject { object_id: row.text(2), is_linked: link_state(row) != LinkState::Ended };
+    Ok(rows.iter().map(|row| ((row.text(0), row.text(1)), member(row))).collect())
 }
 
 /// The hashes of a hyphenated account number and of its bare form.
@@ -599,12 +573,19 @@ pub async fn evidence_of_alerts(store: &Store, ids: Rows) -> Result<Vec<AlertEvi
     Ok(store.read(sql, &[ids.into()]).await?.iter().map(alert).collect())
 }
 
-/// Returns an alert's evidence as JSON, or `None` if the alert does not exist.
+/// The record that an alert is about, and the alert's evidence as JSON.
+pub struct StoredEvidence {
+    pub object_id: String,
+    pub evidence: String,
+}
+
+/// Returns an alert's record and evidence, or `None` if the alert does not exist.
 ///
 /// # Errors
 /// The database failed.
-pub async fn evidence_of_alert(tx: &mut Tx, id: &str) -> Result<Option<String>, Error> {
-    Ok(tx.read("SELECT evidence FROM alert WHERE id = $1", &[id.into()]).await?.first().map(|row| row.text(0)))
+pub async fn evidence_of_alert(tx: &mut Tx, id: &str) -> Result<Option<StoredEvidence>, Error> {
+    let rows = tx.read("SELECT object_id, evidence FROM alert WHERE id = $1", &[id.into()]).await?;
+    Ok(rows.first().map(|row| StoredEvidence { object_id: row.text(0), evidence: row.text(1) }))
 }
 
 /// An open or closed alert on a record.

@@ -7,77 +7,80 @@
 //! spelling. This module always uses the bare number, so links stored before a spelling was recorded all switch together and
 //! none is separated.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::{
-    repository,
-    unit::{Link, LinkedObjects},
-};
+use super::FactGraph;
+use crate::{repository, unit::Link};
 use db::{Error, Store};
-use versions::repository::facts;
+use versions::repository::facts::{self, LinkedObject};
 
 /// Maximum number of persons that one household, case, account or certificate may link.
-const MAX_LINKED_PERSONS: i64 = 40;
+const MAX_LINKED_PERSONS: u32 = 40;
+/// The records of a link with at most this many are loaded at once, and its persons are counted in memory. The database
+/// counts the persons of other links first.
+const FEW_OBJECTS: i64 = 64;
 
-/// The households, cases, accounts and certificates that records refer to, by record ID.
-#[derive(Default)]
-pub(super) struct Links {
-    pub all: FxHashMap<String, Vec<Link>>,
-    /// The links in `all` that their record no longer states.
-    pub former: FxHashMap<String, Vec<Link>>,
-}
-
-impl Links {
-    /// Loads into `self` the links (households, cases, accounts and certificates) of the records with the IDs in `objects`.
-    /// With `with_gone`, it also loads the links that these records had in the past.
-    pub(super) async fn read(
-        &mut self,
-        store: &Store,
-        objects: impl IntoIterator<Item = &String>,
-        with_gone: bool,
-    ) -> Result<(), Error> {
-        let mut rows = facts::links_of_objects(store, objects.into_iter().collect(), with_gone).await?;
-        // Sort, because link order determines the order of evidence, which must not depend on the database's storage order.
-        rows.sort_unstable();
-        rows.dedup_by(|one, other| (&one.object_id, &one.kind, &one.value) == (&other.object_id, &other.kind, &other.value));
-        for row in rows {
-            let link = (row.kind, row.value);
-            if row.is_former {
-                self.former.entry(row.object_id.clone()).or_default().push(link.clone());
+impl FactGraph {
+    /// Loads the records that share each of `links`. Skips links that are already loaded. A link shared by more than
+    /// `MAX_LINKED_PERSONS` persons gets an empty list.
+    pub(super) async fn load_links(&mut self, links: &BTreeSet<Link>) -> Result<(), Error> {
+        let links: BTreeSet<&Link> = links.iter().filter(|link| !self.linked.contains_key(*link)).collect();
+        if links.is_empty() {
+            return Ok(());
+        }
+        let spellings = spellings(&self.store, &links).await?;
+        let bare = |link: &Link| spellings.get(link).unwrap_or(link).clone();
+        let mut undecided: BTreeSet<&Link> = links.iter().copied().chain(spellings.keys()).collect();
+        let mut members = self.load_members(&undecided, Some(FEW_OBJECTS)).await?;
+        members.retain(|_, rows| self.names_few_persons(rows));
+        undecided.retain(|link| !members.contains_key(*link));
+        if !undecided.is_empty() {
+            let small = repository::small_links(&self.store, &undecided, MAX_LINKED_PERSONS.into()).await?;
+            // An account with too many persons is ignored in all its spellings.
+            self.ignored_links.extend(undecided.iter().copied().filter(|link| !small.contains(*link)).map(bare));
+            undecided.retain(|link| !self.ignored_links.contains(&bare(link)));
+            members.extend(self.load_members(&undecided, None).await?);
+        }
+        self.linked.extend(links.iter().map(|link| ((*link).clone(), Vec::new())));
+        for (link, rows) in members {
+            let link = bare(&link);
+            if !self.ignored_links.contains(&link) {
+                let ids = self.linked.entry(link).or_default();
+                ids.extend(rows.into_iter().filter(|row| row.is_linked).map(|row| row.object_id));
+                ids.sort_unstable();
             }
-            self.all.entry(row.object_id).or_default().push(link);
         }
         Ok(())
     }
-}
 
-/// Loads into `linked` the IDs of the records that share each link (a household, case, account or certificate). Skips links
-/// that are already loaded. A link shared by more than `MAX_LINKED_PERSONS` persons gets an empty list.
-pub(super) async fn load_linked_objects(
-    store: &Store,
-    links: impl IntoIterator<Item = &Link>,
-    linked: &mut LinkedObjects,
-) -> Result<(), Error> {
-    let links: BTreeSet<&Link> = links.into_iter().filter(|link| !linked.contains_key(*link)).collect();
-    if links.is_empty() {
-        return Ok(());
+    /// Loads the records that have or had each of `links`. Omits the links that have no records or more than `max_objects`.
+    async fn load_members(
+        &mut self,
+        links: &BTreeSet<&Link>,
+        max_objects: Option<i64>,
+    ) -> Result<BTreeMap<Link, Vec<LinkedObject>>, Error> {
+        let mut members: BTreeMap<Link, Vec<LinkedObject>> = BTreeMap::new();
+        if links.is_empty() {
+            return Ok(members);
+        }
+        let rows = facts::objects_with_links(&self.store, links, max_objects).await?;
+        // The records with an ended link are needed only to count persons.
+        let needed = rows.iter().filter(|(_, row)| row.is_linked || max_objects.is_some());
+        let ids: BTreeSet<String> = needed.map(|(_, row)| row.object_id.clone()).collect();
+        self.load_objects(ids).await?;
+        for (link, row) in rows {
+            members.entry(link).or_default().push(row);
+        }
+        Ok(members)
     }
-    let spellings = spellings(store, &links).await?;
-    let bare = |link: &Link| spellings.get(link).unwrap_or(link).clone();
-    let candidates: BTreeSet<&Link> = links.iter().copied().chain(spellings.keys()).collect();
-    let mut small = repository::small_links(store, &candidates, MAX_LINKED_PERSONS).await?;
-    // An account with too many persons is ignored in all its spellings.
-    let large: BTreeSet<Link> = candidates.into_iter().filter(|link| !small.contains(*link)).map(bare).collect();
-    small.retain(|link| !large.contains(&bare(link)));
-    linked.extend(links.into_iter().map(|link| (link.clone(), Vec::new())));
-    let mut rows = facts::objects_with_links(store, &small).await?;
-    rows.sort_unstable_by(|one, other| one.object_id.cmp(&other.object_id));
-    for row in rows {
-        linked.entry(bare(&(row.kind, row.value))).or_default().push(row.object_id);
+
+    /// Returns whether these loaded records name or once named at most `MAX_LINKED_PERSONS` persons.
+    fn names_few_persons(&self, members: &[LinkedObject]) -> bool {
+        let persons: FxHashSet<&String> = members.iter().flat_map(|row| self.objects[&row.object_id].all_persons()).collect();
+        persons.len() <= MAX_LINKED_PERSONS as usize
     }
-    Ok(())
 }
 
 /// Maps each known hyphenated spelling of the bank accounts in `links` to the link of the same account number without hyphens.

@@ -38,7 +38,7 @@ async fn many_persons_who_give_one_number_are_not_treated_as_its_holder() {
     }
 }
 
-/// The clerk's payments must not be reloaded for every 256 bank lines.
+/// The clerk's payments must not be reloaded for every page of bank lines.
 #[tokio::test]
 async fn evaluates_a_thousand_accounts_of_one_person_in_one_batch() {
     let world = Fixture::new().await;
@@ -52,7 +52,7 @@ async fn evaluates_a_thousand_accounts_of_one_person_in_one_batch() {
         let line = payment("201706", "PAID", &account, if account.ends_with('0') { "赵强" } else { "王丽" });
         world.ingest("fund-payment", "assistance-payment", &account, &[&format!("account:{account}")], line).await;
     }
-    world.engine(None).run_batch().await.unwrap();
+    world.engine(None).run_batch(&crate::shards::all()).await.unwrap();
     assert!(world.texts("SELECT object_id FROM fact WHERE due > 0").await.is_empty());
     let found = world.texts("SELECT rule || ' ' || COUNT(*) FROM alert GROUP BY rule ORDER BY rule").await;
     assert_eq!(found, ["R1 1100", "R8 110"]);

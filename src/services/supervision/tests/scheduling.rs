@@ -1,9 +1,11 @@
 //! Tests of when and how often the engine evaluates facts.
 
+use std::time::Duration;
+
 use serde_json::json;
 
 use super::{Fixture, case, payment};
-use crate::{engine::RuleEngine, rule};
+use crate::{engine::RuleEngine, rule, shards};
 use settings::keys::Keys;
 
 #[tokio::test]
@@ -88,44 +90,48 @@ async fn with_a_crowd() -> Fixture {
 async fn evaluates_all_due_facts_of_one_person_in_one_batch() {
     let world = with_a_crowd().await;
     let due = async || world.texts("SELECT object_id FROM fact WHERE due > 0").await.len();
-    assert_eq!(due().await, 6_001);
-    world.engine(Some("R1")).run_batch().await.unwrap();
-    assert_eq!(due().await, 0);
+    // The facts are new at first, and are then marked as a merge marks them.
+    for mark in ["UPDATE fact SET due = at", "UPDATE fact SET due = at + 1"] {
+        world.store.write(mark, &[]).await.unwrap();
+        assert_eq!(due().await, 6_001);
+        world.engine(Some("R1")).run_batch(&shards::all()).await.unwrap();
+        assert_eq!(due().await, 0, "{mark}");
+    }
 }
 
 /// A steady stream of payments to one account must not make the engine reread all earlier payments without pause.
 #[tokio::test]
 async fn throttles_after_an_expensive_batch_unless_other_facts_wait() {
     let world = with_a_crowd().await;
-    let engine = world.engine(Some("R1"));
+    world.store.write("UPDATE fact SET due = 0", &[]).await.unwrap();
+    let mut engine = world.engine(Some("R1"));
+    engine.page_size = 2;
     let pay = async |subject: &str, person: &str| {
         world.ingest("fund-payment", "assistance-payment", subject, &[person], payment("201708", "PAID", subject, "王丽")).await;
     };
-    assert!(engine.run_batch().await.unwrap().is_zero(), "all were new");
+    pay("ordinary", "a").await;
+    assert_eq!(engine.run_batch(&shards::all()).await.unwrap(), Duration::from_secs(1));
     pay("next", "p1").await;
-    assert!(!engine.run_batch().await.unwrap().is_zero());
+    assert!(engine.run_batch(&shards::all()).await.unwrap() > Duration::from_secs(1));
     pay("last", "p1").await;
-    for other in 0..300 {
-        pay(&format!("other{other}"), &format!("q{other}")).await;
-    }
-    assert!(engine.run_batch().await.unwrap().is_zero());
+    pay("other", "q").await;
+    assert!(engine.run_batch(&shards::all()).await.unwrap().is_zero());
 }
 
 #[tokio::test]
-async fn throttles_only_during_a_bulk_load() {
+async fn only_a_yielding_engine_throttles_during_a_bulk_load() {
     let world = Fixture::new().await;
-    let engine = world.engine(None).yielding_to_routers();
-    world.ingest("funeral", "funeral-record", "d", &["p2"], json!({ "died_on": "2017-05-20" })).await;
-    let (one, other) = tokio::join!(Box::pin(engine.run_batch()), Box::pin(engine.run_batch()));
-    assert_ne!(one.unwrap().is_zero(), other.unwrap().is_zero(), "only one of two tasks runs the batch");
-    for (queue, messages, throttles) in [("records.0", 10_000, false), ("deliver.a-bank", 500_000, false), ("records.1", 1, true)]
-    {
+    let (mut dedicated, mut yielding) = (world.engine(Some("R1")), world.engine(Some("R1")).yielding_to_routers());
+    (dedicated.page_size, yielding.page_size) = (1, 1);
+    for (queue, messages, is_load) in [("records.0", 10_000, false), ("deliver.a-bank", 500_000, false), ("records.1", 1, true)] {
         let sql = "INSERT INTO queue_depth (queue, messages, at) VALUES ($1, $2, 0)";
         world.store.write(sql, &[queue.into(), messages.into()]).await.unwrap();
-        world.ingest("fund-payment", "assistance-payment", queue, &["p1"], payment("2017-07", "PAID", "6228", "王丽")).await;
-        assert_eq!(!engine.run_batch().await.unwrap().is_zero(), throttles, "{queue}");
-        let due = world.store.read("SELECT object_id FROM fact WHERE due > 0", &[]).await.unwrap();
-        assert!(due.is_empty(), "the batch is still processed");
+        for (engine, throttles) in [(&dedicated, false), (&yielding, is_load)] {
+            world.ingest("fund-payment", "assistance-payment", queue, &["p1"], payment("2017-07", "PAID", "6228", "王丽")).await;
+            assert_eq!(!engine.run_batch(&shards::all()).await.unwrap().is_zero(), throttles, "{queue}");
+            let due = world.store.read("SELECT object_id FROM fact WHERE due > 0", &[]).await.unwrap();
+            assert!(due.is_empty(), "the batch is still processed");
+        }
     }
 }
 
@@ -153,7 +159,7 @@ async fn reevaluation_applies_new_rules_and_ends_alerts_of_changed_rules() {
     assert_eq!(world.texts("SELECT subject FROM alert WHERE state = 'open'").await, ["p1"]);
 }
 
-/// Each router has an engine. The slower engine must not raise an alert that a correction ended, or end one that applies again.
+/// Several engines may evaluate one person. The slower engine must not raise an alert that a correction ended, or end one that applies again.
 #[tokio::test]
 async fn a_stale_batch_result_does_not_undo_a_newer_one() {
     let world = Fixture::new().await;
@@ -165,7 +171,7 @@ async fn a_stale_batch_result_does_not_undo_a_newer_one() {
             assert_eq!(world.open().await, expected);
         }
         dies(first).await;
-        let slow = world.engine(None).evaluate_due().await.unwrap().unwrap();
+        let slow = world.evaluate(&shards::all()).await;
         dies(then).await;
         assert_eq!(world.open().await, expected);
         slow.save(&world.store).await.unwrap();

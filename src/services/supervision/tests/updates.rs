@@ -5,7 +5,7 @@ use serde_json::json;
 use super::{Fixture, case};
 use crate::{
     actions::{self, ActionRequest, AlertAction},
-    gather::gather,
+    gather::{FactGraph, Scope},
 };
 use settings::keys::Keys;
 
@@ -254,7 +254,10 @@ async fn linked_facts_have_a_stable_order() {
         for subject in order {
             world.ingest("urban-dibao", "assistance-case", subject, &["p2"], json!({ "household_ref": "family:7" })).await;
         }
-        let batch = gather(&world.store, &Keys::dry_run(), &["p1".to_owned()], &[]).await.unwrap();
+        let scope = Scope { persons: ["p1".to_owned()].into(), ..Scope::default() };
+        let mut graph = FactGraph::new(&world.store, &Keys::dry_run());
+        graph.load(&scope).await.unwrap();
+        let batch = graph.batch(&scope);
         let subjects: Vec<&str> = batch.units[0].facts.iter().map(|(index, _)| batch.facts[*index].subject.as_str()).collect();
         assert_eq!(subjects, ["h", "a", "b", "c"], "{order:?}");
     }
@@ -323,7 +326,7 @@ async fn closing_an_alert_does_not_cover_causes_added_since() {
     }
     // A running batch is about to add the next cause.
     dies(&world, "p5").await;
-    let slow = world.engine(None).evaluate_due().await.unwrap().unwrap();
+    let slow = world.evaluate(&crate::shards::all()).await;
     decide(&world, AlertAction::Close).await;
     slow.save(&world.store).await.unwrap();
     assert_eq!(world.open().await, ["review-death ud"]);
