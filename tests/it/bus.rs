@@ -13,7 +13,9 @@ use tempfile::TempDir;
 
 use crate::support::{broker::Broker, logs, unique};
 
+mod backlog;
 mod crash;
+mod cut_off;
 mod faults;
 mod network;
 mod partitions;

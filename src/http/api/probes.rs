@@ -50,8 +50,8 @@ async fn ready(State(hub): State<Arc<Hub>>) -> (StatusCode, String) {
         hub.bus.takes_messages().await.map_err(|error| match error {
             bus::Error::Blocked(_) => STORAGE_FULL_REASON.to_owned(),
             bus::Error::Gone(_) => format!("{}: its directory was removed, moved or replaced, restart the hub", bus::GONE),
-            // Safe to show: the error contains only queue names, which `/metrics` exposes too.
-            bus::Error::Queue(_) => error.to_string(),
+            // Safe to show: these errors contain at most queue names, which `/metrics` exposes too.
+            bus::Error::Queue(_) | bus::Error::Unconfirmed => error.to_string(),
             _ => UNREACHABLE_REASON.to_owned(),
         })
     };

@@ -33,6 +33,9 @@ pub enum Error {
     /// There is no connection, the call timed out, or the channel closed. The call can be retried.
     #[error("{UNREACHABLE}: the bus is not reachable: {0}")]
     Unreachable(String),
+    /// The broker responds, but published messages wait for their confirms.
+    #[error("{UNREACHABLE}: the broker does not confirm published messages")]
+    Unconfirmed,
     /// The broker rejected the request. A retry does not help.
     #[error("{REFUSED}: the bus rejected the request: {0}")]
     Refused(String),
@@ -63,6 +66,7 @@ impl Error {
                 (REFUSED, "it was declared with different arguments: drain and delete it, and the hub will recreate it")
             }
             Self::Unreachable(_) => (UNREACHABLE, "check `bus.url` and that the broker is running"),
+            Self::Unconfirmed => (UNREACHABLE, "check that a majority of the broker's nodes run and can reach each other"),
             Self::Refused(_) => (REFUSED, "check the user's permissions on the vhost"),
             Self::Blocked(_) => (
                 BLOCKED,

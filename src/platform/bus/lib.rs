@@ -129,8 +129,8 @@ pub trait Bus: Send + Sync {
     /// Creates the queues of `topology` that do not exist yet. Idempotent.
     async fn declare(&self, topology: &Topology) -> Result<(), Error>;
 
-    /// Publishes a batch with pipelined confirms. Returns one confirmation per message, in order, within the backend's own
-    /// timeout.
+    /// Publishes a batch with pipelined confirms. Returns one confirmation per message, in order. It waits for as long as
+    /// confirms keep arriving, and gives up when they stop for the backend's own timeout.
     async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm>;
 
     /// Returns whether this backend stores all messages of a published batch that go to one queue, or none of them. If so, no
@@ -147,6 +147,12 @@ pub trait Bus: Send + Sync {
 
     /// Returns the depth of a queue, or zero for an unknown queue.
     async fn depth(&self, queue: &Queue) -> Result<Depth, Error>;
+
+    /// Returns how many messages of a queue this process has received from a broker and not yet acknowledged. Unlike
+    /// [`Self::depth`], this makes no request, so it works while the broker is slow.
+    fn held(&self, _queue: &Queue) -> u64 {
+        0
+    }
 
     /// Checks that a message published now would be stored. Cheap enough to call every second, because it probes only if
     /// there was no recent publish.

@@ -89,6 +89,10 @@ impl Bus for MeteredBus {
         self.inner.depth(queue).await
     }
 
+    fn held(&self, queue: &Queue) -> u64 {
+        self.inner.held(queue)
+    }
+
     async fn takes_messages(&self) -> Result<(), Error> {
         self.inner.depth(&Queue::Records(0)).await?;
         match self.publishing.status(PROBE_INTERVAL) {

@@ -72,7 +72,8 @@ impl Traffic {
 }
 
 async fn publish(bus: Arc<RabbitBus>, confirmed: Arc<Mutex<BTreeSet<u32>>>, stop: CancellationToken) {
-    let limit = options("amqp://").confirm_timeout + Duration::from_secs(3);
+    // A call waits once for a connection, and up to four times as long for its confirms.
+    let limit = 5 * options("amqp://").confirm_timeout + Duration::from_secs(3);
     for batch in 0.. {
         let numbers = batch * 20..batch * 20 + 20;
         loop {

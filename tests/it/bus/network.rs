@@ -62,6 +62,23 @@ async fn traffic_continues_on_a_slow_network() {
     traffic.finish().await;
 }
 
+/// A timeout would make the caller send the batch again while its first copy is still under way.
+#[tokio::test(flavor = "multi_thread")]
+async fn slow_batch_does_not_time_out_while_confirms_arrive() {
+    let (proxy, url) = behind_proxy().await;
+    let options = options(&url);
+    let (prefix, confirm_timeout) = (options.prefix.clone(), options.confirm_timeout);
+    let bus = RabbitBus::connect(options).await.unwrap();
+    bus.declare(&topology()).await.unwrap();
+    proxy.set(Fault::Trickle(50_000));
+    let began = Instant::now();
+    publish_all(&*bus, deliveries(0..300)).await;
+    assert!(began.elapsed() > confirm_timeout, "the batch took longer than the timeout");
+    proxy.set(Fault::None);
+    bus.close().await;
+    remove_queues(&url, &prefix).await;
+}
+
 /// An urgent message, such as a flood report, must not wait behind the batches of a bulk load.
 #[tokio::test(flavor = "multi_thread")]
 async fn small_batch_overtakes_a_bulk_load() {

@@ -6,6 +6,7 @@ mod gap;
 mod gauges;
 pub mod hours;
 pub mod liveness;
+mod prefetched;
 pub mod restore_detection;
 pub mod statistics;
 pub mod throughput;
@@ -26,6 +27,7 @@ use self::{
     depth_filter::DepthFilter,
     gap::Unrouted,
     gauges::{agreements, count_alerts, count_dead_letters, count_held, count_missing, mailboxes, sources},
+    prefetched::LastSamples,
 };
 use super::{Hub, wiring::own_depths};
 use bus::{Depth, embedded::copy};
@@ -47,9 +49,8 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of samples between dead letter counts, which cover all open dead letters.
 const DEAD_EVERY: u32 = 15;
-/// Number of samples between queue redeclarations. The intake queue's binding can vanish without any returned message, because
-/// the hub does not publish to it.
-const DECLARE_EVERY: u32 = 10;
+/// Pause between queue redeclarations.
+const DECLARE_INTERVAL: Duration = Duration::from_secs(10);
 /// Number of samples between roll-ups of the reconciliation counters.
 const SUM_EVERY: u32 = 60;
 /// Number of samples between purges of long-dead process records.
@@ -67,12 +68,28 @@ async fn probe_database(store: &Store) -> Infallible {
     }
 }
 
+/// Declares the queues again periodically, forever. It runs beside the sampling, which a stalled broker would otherwise stop.
+///
+/// This restores the intake queue's binding, which can vanish without any returned message because the hub does not publish to
+/// it. It also makes the bus leave a broker node that is cut off from its cluster, even if this process publishes nothing.
+async fn redeclare_queues(hub: &Hub) -> Infallible {
+    loop {
+        tokio::time::sleep(DECLARE_INTERVAL).await;
+        if let Err(error) = hub.bus.declare(&hub.topology()).await {
+            tracing::debug!(%error, "the queues could not be declared again");
+        }
+    }
+}
+
 /// The monitor loop of one process.
 pub struct Watch {
     hub: Arc<Hub>,
     me: Process,
     ages: QueueAges,
     depth_filter: DepthFilter,
+    last_samples: Arc<LastSamples>,
+    /// The most records that silent routers may hold beyond their last heartbeat, as of the previous sample.
+    unreported_limit: u64,
     /// The roles for which a heartbeat age metric is currently exported.
     roles: BTreeSet<String>,
     /// Whether observed depths are exact: no other process uses the bus, or this is the final sample.
@@ -92,24 +109,21 @@ impl Watch {
             me,
             ages: QueueAges::default(),
             depth_filter: DepthFilter::default(),
+            last_samples: Arc::default(),
+            unreported_limit: 0,
             roles: BTreeSet::new(),
             exact,
         }
     }
 
-    /// Adds to this process's heartbeat that it can deliver to `partners` (slugs), so that other processes know.
-    #[must_use]
-    pub fn sending_to(mut self, partners: &[String]) -> Self {
-        self.me.plans.extend(partners.iter().map(|partner| (process::sends_to(partner), String::new())));
-        self
-    }
-
     pub fn run(self, cancel: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            let store = self.hub.store.clone();
+            let (hub, last_samples) = (Arc::clone(&self.hub), Arc::clone(&self.last_samples));
             tokio::select! {
                 () = Box::pin(self.sample_loop(cancel)) => {}
-                never = Box::pin(probe_database(&store)) => match never {},
+                never = Box::pin(probe_database(&hub.store)) => match never {},
+                never = Box::pin(redeclare_queues(&hub)) => match never {},
+                never = Box::pin(last_samples.export_while_stale(&hub)) => match never {},
             }
         })
     }
@@ -164,11 +178,6 @@ impl Watch {
                 tracing::debug!(%error, "cannot purge old process records");
             }
             samples = samples.wrapping_add(1);
-            if samples.is_multiple_of(DECLARE_EVERY)
-                && let Err(error) = hub.bus.declare(&hub.topology()).await
-            {
-                tracing::debug!(%error, "the queues could not be declared again");
-            }
             clock::pause(SAMPLE_INTERVAL, &cancel).await;
         }
     }
@@ -225,14 +234,20 @@ impl Watch {
         settled: &BTreeMap<String, u64>,
         rejecting: &str,
     ) -> Result<Vec<QueueDepth>, Error> {
-        let held = depths.iter().filter(|(_, depth)| depth.unsettled > 0);
-        self.me.held = held.map(|(queue, depth)| (queue.clone(), depth.unsettled)).collect();
+        // A queue is missing from `depths` if the broker was slow to answer. This process still holds its messages.
+        let held = self.hub.queues().into_iter().map(|queue| {
+            let name = queue.name();
+            let messages = depths.get(&name).map_or_else(|| self.hub.bus.held(&queue), |depth| depth.unsettled);
+            (name, messages)
+        });
+        self.me.held = held.filter(|(_, messages)| *messages > 0).collect();
+        let unrouted = if self.unreported_limit > 0 { Box::pin(prefetched::unrouted_records(&self.hub)).await } else { 0 };
         let mut tx = self.hub.store.begin().await?;
         process::write_heartbeat(&mut tx, &self.me).await?;
         process::report_rejecting_queues(&mut tx, &self.me.id, rejecting).await?;
         let processes = process::list_in(&mut tx).await?;
         let previous_depths = repository::messages_by_queue(&mut tx).await?;
-        let rows = self.rows(depths, settled, &processes, &previous_depths);
+        let rows = self.rows(depths, settled, &processes, &previous_depths, unrouted);
         let totals = repository::record_queue_samples(&mut tx, &rows, clock::millis()).await?;
         tx.commit().await?;
         let lines = liveness::roles(&processes);
@@ -247,20 +262,25 @@ impl Watch {
     }
 
     /// Builds one sample per queue: its message count, the messages settled by this process, and the time of the oldest
-    /// message. The count includes messages that other `processes` have not acknowledged, and may ignore a brief, unexplained
-    /// drop from `previous_depths`.
+    /// message. The count includes messages that other `processes` have not acknowledged, and those of the `unrouted` records
+    /// that silent routers must be holding. It may ignore a brief, unexplained drop from `previous_depths`.
     fn rows<'a>(
         &mut self,
         depths: &'a BTreeMap<String, Depth>,
         settled: &BTreeMap<String, u64>,
         processes: &[Process],
         previous_depths: &BTreeMap<String, u64>,
+        unrouted: u64,
     ) -> Vec<QueueSample<'a>> {
+        let others = || processes.iter().filter(|process| process.id != self.me.id && process.may_hold_messages());
+        let held_by_others = |queue: &str| others().filter_map(|process| process.held.get(queue)).sum::<u64>();
+        let mut observed: BTreeMap<&str, u64> =
+            depths.iter().map(|(queue, depth)| (queue.as_str(), depth.ready + depth.unsettled + held_by_others(queue))).collect();
+        self.unreported_limit = if self.exact { 0 } else { others().map(Process::unreported_records).sum() };
+        prefetched::add_unreported(&mut observed, self.hub.config.bus.partitions, unrouted, self.unreported_limit);
         let (now, mut rows) = (clock::millis(), Vec::with_capacity(depths.len()));
-        for (queue, depth) in depths {
-            let others = processes.iter().filter(|process| process.id != self.me.id && process.may_hold_messages());
-            let others: u64 = others.filter_map(|process| process.held.get(queue)).sum();
-            let (seen, settled) = (depth.ready + depth.unsettled + others, settled.get(queue).copied().unwrap_or_default());
+        for (queue, seen) in observed {
+            let settled = settled.get(queue).copied().unwrap_or_default();
             let before = previous_depths.get(queue).copied().unwrap_or_default();
             let messages =
                 if self.exact { seen } else { self.depth_filter.plausible_depth(queue, seen, before, settled, Instant::now()) };
@@ -274,6 +294,7 @@ impl Watch {
         let (queue, settled, oldest_at) = (&row.queue, row.settled, row.oldest_at);
         let depth = u64::try_from(row.messages).unwrap_or_default();
         let sample = DepthSample { now: clock::millis(), depth, settled, oldest_at: (oldest_at > 0).then_some(oldest_at) };
+        self.last_samples.set(row);
         record::queue(queue, depth, self.ages.record_sample(queue, sample));
     }
 }

@@ -37,6 +37,8 @@ impl RabbitBus {
         self.publishing.live(deadline).await
     }
 
+    /// Publishes a batch once. `deadline` limits the wait for a connection and a channel, before anything is sent. If the
+    /// confirms then stall, the bus leaves the node, so that the caller's retry goes to another one.
     pub(super) async fn publish_once(&self, batch: &[Message], deadline: Instant) -> Vec<Confirm> {
         let all = |confirm: Confirm| vec![confirm; batch.len()];
         let Ok(live) = self.connection_for(batch, deadline).await else { return all(Confirm::Closed) };
@@ -50,8 +52,18 @@ impl RabbitBus {
             Err(_) => return all(Confirm::TimedOut),
         };
         let Some(channel) = publishing.channel() else { return all(Confirm::Closed) };
-        let sent = publish::publish(channel, &self.names, self.partitions(), batch, deadline).boxed();
-        let confirms = live.lost.run_until_cancelled(sent).await.unwrap_or_else(|| all(Confirm::Closed));
+        let mut blocked = live.blocked.clone();
+        blocked.mark_unchanged();
+        let progress = self.pending.begin();
+        let confirms = publish::publish(channel, &self.names, self.partitions(), batch, &progress, &live.lost).boxed().await;
+        // A resource alarm also delays confirms, but it applies to every node.
+        let was_blocked = live.is_blocked() || blocked.has_changed().unwrap_or_default();
+        if confirms.contains(&Confirm::TimedOut) && !was_blocked {
+            progress.record_timeout();
+            live.leave_node();
+        } else if confirms.iter().all(|confirm| *confirm == Confirm::Stored) {
+            progress.record_success();
+        }
         // Discard the channel after a timeout, because late confirms may still arrive on it. Discard it after a nack too. A
         // channel opened while a queue had no leader may reject everything for that queue while the old leader's node is
         // down, because RabbitMQ 3.10 asks that node first. A new channel knows the new leader.

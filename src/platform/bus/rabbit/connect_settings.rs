@@ -1,7 +1,7 @@
 //! Parses the broker URL into cluster nodes and TLS settings. Certificates are named as in RabbitMQ's own clients:
 //! `amqps://…?cacertfile=…&certfile=…&keyfile=…`.
 
-use std::{borrow::Cow, time::Duration};
+use std::{borrow::Cow, sync::Arc, time::Duration};
 
 use lapin::{
     tcp::{OwnedIdentity, OwnedTLSConfig},
@@ -9,6 +9,7 @@ use lapin::{
 };
 use url::Url;
 
+use super::nodes::NodeChoice;
 use crate::Error;
 use urls::multi_host;
 
@@ -17,6 +18,8 @@ use urls::multi_host;
 pub(super) struct ConnectSettings {
     /// The nodes of the broker, at least one.
     pub(super) nodes: Vec<AMQPUri>,
+    /// Shared by all clones of these settings, so that the connections of a bus move together.
+    pub(super) choice: Arc<NodeChoice>,
     pub(super) tls: OwnedTLSConfig,
     pub(super) name: String,
     pub(super) connect_limit: Duration,
@@ -48,7 +51,8 @@ impl ConnectSettings {
         }
         let urls = multi_host::split_hosts(url);
         let nodes = urls.iter().map(|url| node(url)).collect::<Option<_>>().ok_or(BrokerUrlError::Url)?;
-        Ok(Self { nodes, tls: certificates(urls.first().ok_or(BrokerUrlError::Url)?)?, name, connect_limit, call_limit })
+        let tls = certificates(urls.first().ok_or(BrokerUrlError::Url)?)?;
+        Ok(Self { nodes, choice: Arc::default(), tls, name, connect_limit, call_limit })
     }
 }
 

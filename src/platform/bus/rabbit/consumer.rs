@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     consumer_channel::ConsumerChannel,
-    live::{to_bus_error, with_timeout},
+    live::{LastDelivery, LiveConnection, to_bus_error, with_timeout},
 };
 use crate::{Consumer, Error, Received, Settle, Tag};
 
@@ -35,7 +35,7 @@ const FETCH_BYTES: usize = 16 << 20;
 pub(super) struct RabbitConsumer {
     channel: ConsumerChannel,
     incoming: mpsc::Receiver<Received>,
-    /// Cancelled when the channel closes. The buffered messages then already belong to other consumers.
+    /// Cancelled when the channel closes or its connection is abandoned. The buffered messages then go to other consumers.
     closed: CancellationToken,
     /// The broker's reason for closing the channel, such as its `consumer_timeout`.
     close_reason: Arc<OnceLock<String>>,
@@ -50,6 +50,7 @@ pub(super) struct RabbitConsumer {
 
 impl RabbitConsumer {
     pub(super) async fn start(
+        live: &LiveConnection,
         consumer_channel: ConsumerChannel,
         queue: &str,
         prefetch: u16,
@@ -61,9 +62,10 @@ impl RabbitConsumer {
         let consuming = channel.basic_consume(queue.into(), "".into(), BasicConsumeOptions::default(), FieldTable::default());
         let deliveries = with_timeout(*call_limit, consuming).await?;
         let (sender, incoming) = mpsc::channel(usize::from(prefetch));
-        let closed = CancellationToken::new();
+        let closed = live.abandoned.child_token();
         let close_reason = Arc::new(OnceLock::new());
-        tokio::spawn(read_ahead(deliveries, sender, closed.clone(), Arc::clone(&close_reason), Arc::clone(&unsettled)));
+        let (reason, count) = (Arc::clone(&close_reason), Arc::clone(&unsettled));
+        tokio::spawn(read_ahead(deliveries, sender, closed.clone(), reason, count, live.last_delivery.clone()));
         Ok(Self {
             channel: consumer_channel,
             incoming,
@@ -106,6 +108,7 @@ async fn read_ahead(
     closed: CancellationToken,
     close_reason: Arc<OnceLock<String>>,
     unsettled: Arc<AtomicU64>,
+    last_delivery: LastDelivery,
 ) {
     // The stream fails or ends when the channel is closed or the queue is deleted. Keep reading even if the receiver was
     // dropped, until its owner closes the channel. lapin cancels a consumer that is dropped earlier.
@@ -120,6 +123,7 @@ async fn read_ahead(
             }
         };
         unsettled.fetch_add(1, Ordering::Relaxed);
+        last_delivery.record();
         let _ = sender.send(received(delivery)).await;
     }
     closed.cancel();

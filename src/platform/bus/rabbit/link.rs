@@ -16,6 +16,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 use super::{
     connect_settings::ConnectSettings,
     live::{LiveConnection, connect},
+    nodes::NodeChoice,
     topology::Names,
 };
 use crate::{Error, Topology};
@@ -25,6 +26,10 @@ const FIRST_PAUSE: Duration = Duration::from_millis(200);
 const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 /// How often the status of an idle connection is checked.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
+/// Number of status checks for which a replaced connection is kept. That is enough for missing heartbeats to end it.
+const RETIRED_CHECKS: u32 = 30;
+/// Minimum number of connections on which the queues are tried. A single host in the URL may be a load balancer.
+const MIN_DECLARE_ATTEMPTS: usize = 3;
 
 /// A handle to a supervised connection, which provides the current [`LiveConnection`].
 #[derive(Clone)]
@@ -35,6 +40,8 @@ pub(super) struct Link {
 /// The connection, or why there is none.
 #[derive(Clone)]
 enum State {
+    /// The first attempt to connect is still running.
+    Starting,
     Live(Arc<LiveConnection>),
     Down(String),
     /// The broker rejected the connection. It is still retried, because permissions can be granted later.
@@ -49,7 +56,7 @@ impl Link {
         restore: Option<SavedTopology>,
         stop: CancellationToken,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
-        let (publish, state) = watch::channel(State::Down("not connected yet".to_owned()));
+        let (publish, state) = watch::channel(State::Starting);
         (Self { state }, supervise(settings, restore, stop, publish))
     }
 
@@ -98,8 +105,14 @@ impl Link {
     pub(super) fn try_live(&self) -> Option<Arc<LiveConnection>> {
         match &*self.state.borrow() {
             State::Live(live) => Some(Arc::clone(live)),
-            State::Down(_) | State::Refused(_) => None,
+            State::Starting | State::Down(_) | State::Refused(_) => None,
         }
+    }
+
+    /// Like [`Self::live`], but also waits beyond `deadline` until every node has been tried once.
+    pub(super) async fn first_live(&self, deadline: Instant) -> Result<Arc<LiveConnection>, Error> {
+        drop(self.state.clone().wait_for(|state| !matches!(state, State::Starting)).await);
+        self.live(deadline).await
     }
 
     /// Returns the broker connection, waiting until `deadline` if it is down. After that, fails with the reason why it is down
@@ -110,6 +123,7 @@ impl Link {
         let found = tokio::time::timeout_at(deadline, wait).await.ok().and_then(Result::ok).map(|state| state.clone());
         match found.unwrap_or_else(|| self.state.borrow().clone()) {
             State::Live(live) => Ok(live),
+            State::Starting => Err(Error::Unreachable("not connected yet".to_owned())),
             State::Down(reason) => Err(Error::Unreachable(reason)),
             State::Refused(reason) => Err(Error::Refused(reason)),
         }
@@ -140,19 +154,18 @@ async fn supervise(
     let mut pause = FIRST_PAUSE;
     // With several nodes, a protocol probe quickly shows which are up.
     let mut failed = settings.nodes.len() > 1;
-    let mut from = 0;
     while !stop.is_cancelled() {
-        match connect_and_declare(&settings, from, failed, restore.as_ref()).await {
+        match connect_and_declare(&settings, failed, restore.as_ref()).await {
             Ok((live, blocked)) => {
                 let live = Arc::new(live);
                 (pause, failed) = (FIRST_PAUSE, true);
                 tracing::info!(connection = settings.name, place = live.node + 1, "connected to the broker");
-                // After a disconnect, try the lost node last.
-                from = live.node + 1;
                 state.send_replace(State::Live(Arc::clone(&live)));
-                let reason = monitor_connection(&live, &blocked, &stop).await;
-                state.send_replace(State::Down(reason));
+                let reason = monitor_connection(&live, &settings.choice, &blocked, &stop).await;
+                settings.choice.try_last(live.node);
+                state.send_replace(State::Down(reason.clone()));
                 if !stop.is_cancelled() {
+                    tracing::warn!(connection = settings.name, reason, "reconnecting to the broker");
                     live.lost.cancel();
                 }
                 retire(live, &stop, settings.call_limit).await;
@@ -162,6 +175,7 @@ async fn supervise(
                 tracing::warn!(connection = settings.name, %error, "the broker is not reachable");
                 state.send_replace(match error {
                     Error::Refused(reason) => State::Refused(reason),
+                    Error::Unconfirmed => State::Down(Error::Unconfirmed.to_string()),
                     Error::Unreachable(reason)
                     | Error::Storage(reason)
                     | Error::Damaged(reason)
@@ -177,32 +191,42 @@ async fn supervise(
     }
 }
 
-/// Connects to the broker, trying its nodes from index `from`, and declares the exchanges and queues in `restore`. Also returns
-/// the sender of the connection's "publishing is blocked" flag.
+/// Connects to the broker and declares the exchanges and queues in `restore`. Also returns the sender of the connection's
+/// "publishing is blocked" flag.
 ///
-/// Fails if the declaration closes the connection, as RabbitMQ before version 4 does for an unknown exchange type. Users of
-/// that connection would otherwise learn only that it is closed.
+/// If the declaration times out or closes the connection, the next node is tried. A rejected declaration is only logged,
+/// because every node would reject it and the existing queues can still be used.
 async fn connect_and_declare(
     settings: &ConnectSettings,
-    from: usize,
     probe_first: bool,
     restore: Option<&SavedTopology>,
 ) -> Result<(LiveConnection, watch::Sender<bool>), Error> {
-    let (live, blocked) = connect(settings, from, probe_first).await?;
-    if let Some(restore) = restore
-        && let Err(error) = restore.declare(&live).await
-    {
-        if !live.connection.status().connected() {
+    let mut attempts_left = settings.nodes.len().max(MIN_DECLARE_ATTEMPTS);
+    loop {
+        let (live, blocked) = connect(settings, settings.choice.first(), probe_first).await?;
+        let Some(restore) = restore else { return Ok((live, blocked)) };
+        let Err(error) = restore.declare(&live).await else { return Ok((live, blocked)) };
+        tracing::warn!(place = live.node + 1, %error, "the queues could not be declared on this node");
+        if matches!(error, Error::Refused(_)) && live.connection.status().connected() {
+            return Ok((live, blocked));
+        }
+        live.leave_node();
+        attempts_left -= 1;
+        if attempts_left == 0 {
             return Err(error);
         }
-        tracing::warn!(%error, "the queues could not be declared again");
     }
-    Ok((live, blocked))
 }
 
-/// Watches a broker connection until it is lost, reported as hung, or `stop` fires, and returns that reason as text. Meanwhile
+/// Watches a broker connection until it is lost, hung or abandoned, or `stop` fires, and returns that reason as text. Meanwhile
 /// keeps `blocked` set to whether the broker blocks publishers.
-async fn monitor_connection(live: &LiveConnection, blocked: &watch::Sender<bool>, stop: &CancellationToken) -> String {
+async fn monitor_connection(
+    live: &LiveConnection,
+    choice: &NodeChoice,
+    blocked: &watch::Sender<bool>,
+    stop: &CancellationToken,
+) -> String {
+    let mut stalled_nodes = choice.stalled_nodes();
     let mut events = pin!(live.connection.events_listener());
     loop {
         let status = live.connection.status();
@@ -219,20 +243,31 @@ async fn monitor_connection(live: &LiveConnection, blocked: &watch::Sender<bool>
             },
             () = sleep(STATUS_INTERVAL) => {}
             () = live.suspect.notified() => return "the broker does not respond".to_owned(),
+            Ok(node) = stalled_nodes.recv() => {
+                if node == live.node && live.is_idle() {
+                    live.abandoned.cancel();
+                }
+            }
+            () = live.abandoned.cancelled() => return "the node has stopped confirming messages or declaring queues".to_owned(),
             () = stop.cancelled() => return "the bus is closed".to_owned(),
         }
     }
 }
 
-/// Disposes of a broker connection. If `stop` has fired, closes it gracefully, waiting up to `limit`. Otherwise a hung
-/// connection is kept in the background until its missing heartbeats end it. Closing it first would stop the heartbeat check,
-/// and its consumers would never notice.
+/// Disposes of a broker connection. If `stop` has fired, closes it gracefully, waiting up to `limit`.
+///
+/// Otherwise its consumers continue for as long as they receive messages, and are then closed. The connection itself is kept a
+/// little longer. Closing it would stop the heartbeat check, which is what frees the socket of a hung connection.
 async fn retire(live: Arc<LiveConnection>, stop: &CancellationToken, limit: Duration) {
     if stop.is_cancelled() {
         let _ = timeout(limit, live.connection.close(200, "bye".into())).await;
     } else if live.connection.status().connected() {
         tokio::spawn(async move {
-            for _ in 0..120 {
+            while live.is_receiving() && !live.abandoned.is_cancelled() {
+                sleep(STATUS_INTERVAL).await;
+            }
+            live.abandoned.cancel();
+            for _ in 0..RETIRED_CHECKS {
                 sleep(STATUS_INTERVAL).await;
                 if !live.connection.status().connected() {
                     return;

@@ -1,6 +1,9 @@
 //! One broker connection: connecting, its channels, and the timeout on every request.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
 
 use futures_util::future::BoxFuture;
 use lapin::{
@@ -13,11 +16,11 @@ use model::opaque::Opaque;
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
     sync::{Mutex, MutexGuard, Notify, watch},
-    time::timeout,
+    time::{Instant, timeout},
 };
 use tokio_util::sync::CancellationToken;
 
-use super::connect_settings::ConnectSettings;
+use super::{connect_settings::ConnectSettings, nodes::NodeChoice};
 use crate::Error;
 
 /// Minimum share of the connect timeout for each node of a cluster.
@@ -35,8 +38,12 @@ pub(super) struct LiveConnection {
     pub(super) blocked: watch::Receiver<bool>,
     /// Notified by a caller who suspects that the connection hangs.
     pub(super) suspect: Notify,
-    /// Cancelled when the connection is abandoned, so that nobody waits for its replies.
+    /// Cancelled when the connection is being replaced, so that nobody waits for its replies.
     pub(super) lost: CancellationToken,
+    /// Cancelled to give up the connection together with its consumers, although the node may still answer heartbeats.
+    pub(super) abandoned: CancellationToken,
+    pub(super) last_delivery: LastDelivery,
+    choice: Arc<NodeChoice>,
     pub(super) call_limit: Duration,
     /// The pool of confirm channels, each used by one batch at a time. They are opened on first use and replaced when in
     /// doubt. There are as many as the default partition count, so a batch rarely waits.
@@ -52,6 +59,23 @@ impl LiveConnection {
             self.suspect.notify_one();
         }
         opened.map(Opaque::new)
+    }
+
+    /// Gives up this connection because its node has stalled, and asks the idle connections to that node to follow.
+    pub(super) fn leave_node(&self) {
+        self.choice.report_stalled(self.node);
+        self.abandoned.cancel();
+    }
+
+    /// Returns whether a consumer on this connection received a message within the request timeout. The node then reaches a
+    /// majority, and a late reply may just be queued behind the deliveries.
+    pub(super) fn is_receiving(&self) -> bool {
+        self.last_delivery.is_within(self.call_limit)
+    }
+
+    /// Returns whether the connection can be replaced without interrupting deliveries or a batch. A batch has its own timeout.
+    pub(super) fn is_idle(&self) -> bool {
+        !self.is_receiving() && self.publishing.iter().all(|slot| slot.try_lock().is_ok())
     }
 
     /// Returns whether the broker currently blocks publishers.
@@ -78,6 +102,20 @@ impl LiveConnection {
             *slot = Some(channel);
         }
         Ok(Publishing(slot))
+    }
+}
+
+/// The time at which any consumer of a connection last received a message. Clones share it.
+#[derive(Clone, Default)]
+pub(super) struct LastDelivery(Arc<std::sync::Mutex<Option<Instant>>>);
+
+impl LastDelivery {
+    pub(super) fn record(&self) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    fn is_within(&self, limit: Duration) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|at| at.elapsed() < limit)
     }
 }
 
@@ -144,8 +182,11 @@ async fn connect_to(
     // The handshake gets a slightly longer timeout than the socket connect inside it.
     let connection = Opaque::new(with_timeout(limit + limit / 2, connecting).await?);
     let (changed, blocked) = watch::channel(false);
-    let (suspect, lost, publishing) = Default::default();
-    Ok((LiveConnection { connection, node, blocked, suspect, lost, call_limit: settings.call_limit, publishing }, changed))
+    let (suspect, lost, abandoned, last_delivery, publishing) = Default::default();
+    let (choice, call_limit) = (Arc::clone(&settings.choice), settings.call_limit);
+    let live =
+        LiveConnection { connection, node, blocked, suspect, lost, abandoned, last_delivery, choice, call_limit, publishing };
+    Ok((live, changed))
 }
 
 /// Checks that a broker node responds: opens a TCP connection, sends the AMQP protocol header and waits up to `limit` for the

@@ -29,7 +29,9 @@ mod hash_ring;
 pub mod health;
 mod link;
 mod live;
+mod nodes;
 mod owner;
+mod pending;
 mod publish;
 pub mod tap;
 mod topology;
@@ -41,6 +43,7 @@ use self::{
     consumer_channel::ConsumerChannel,
     link::{Link, SavedTopology},
     live::{LiveConnection, with_timeout},
+    pending::PendingBatches,
     topology::Names,
 };
 
@@ -51,11 +54,11 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 #[derive(Debug, Clone)]
 pub struct RabbitOptions {
     /// `amqp://user:password@host:port/vhost` or `amqps://…`; the vhost `/` is written `%2f`. The nodes of a cluster are
-    /// written `host1:port,host2:port`: the first that answers is used.
+    /// written `host1:port,host2:port`: the first that answers and can declare the queues is used.
     pub url: SecretString,
     /// Prefix of all exchange and queue names, which separates tenants and tests on one broker.
     pub prefix: String,
-    /// Timeout for the confirms of a batch.
+    /// How long a batch waits for its next confirm. After a timeout, the wait doubles up to four times this value.
     pub confirm_timeout: Duration,
     /// Timeout for connecting.
     pub connect_timeout: Duration,
@@ -90,6 +93,7 @@ pub struct RabbitBus {
     bulk_needed: CancellationToken,
     restore: SavedTopology,
     next_slot: AtomicUsize,
+    pending: PendingBatches,
     /// The unacknowledged message counts of this process's consumers, by queue.
     unsettled: Mutex<Vec<(String, Weak<AtomicU64>)>>,
     stop: CancellationToken,
@@ -103,7 +107,8 @@ pub struct RabbitBus {
 }
 
 impl RabbitBus {
-    /// Connects to the broker. Fails on a timeout, or if the broker rejects the user or the vhost.
+    /// Connects to the broker. Fails if no node is reachable and able to declare queues, or if the broker rejects the user or
+    /// the vhost.
     pub async fn connect(options: RabbitOptions) -> Result<Arc<Self>, Error> {
         let mut settings =
             ConnectSettings::new(options.url.expose_secret(), String::new(), options.connect_timeout, options.call_timeout)?;
@@ -128,6 +133,7 @@ impl RabbitBus {
             consuming,
             bulk,
             bulk_needed,
+            pending: PendingBatches::new(options.confirm_timeout),
             options,
             names,
             restore,
@@ -139,8 +145,9 @@ impl RabbitBus {
             repairing: Arc::default(),
             nacking_queues: Mutex::default(),
         };
-        bus.publishing.live(bus.deadline_after(bus.options.connect_timeout)).await?;
-        bus.consuming.live(bus.deadline_after(bus.options.connect_timeout)).await?;
+        // The consuming link goes first, because its declaration finds a working node, and the publishing link follows it there.
+        bus.consuming.first_live(bus.deadline_after(bus.options.connect_timeout)).await?;
+        bus.publishing.first_live(bus.deadline_after(bus.options.connect_timeout)).await?;
         Ok(Arc::new(bus))
     }
 
@@ -176,12 +183,6 @@ impl RabbitBus {
         counts.push((queue.to_owned(), Arc::downgrade(&count)));
         count
     }
-
-    fn unsettled_of(&self, queue: &str) -> u64 {
-        let counts = self.unsettled.lock().unwrap_or_else(PoisonError::into_inner);
-        let of_queue = counts.iter().filter(|(name, _)| name == queue);
-        of_queue.filter_map(|(_, count)| count.upgrade()).map(|count| count.load(Ordering::Relaxed)).sum()
-    }
 }
 
 #[async_trait]
@@ -198,7 +199,15 @@ impl Bus for RabbitBus {
         }
         let live = self.link().await?;
         let channel = live.channel().await?;
-        self.names.declare(&channel, topology, self.options.call_timeout).await
+        let declaring = self.names.declare(&channel, topology, self.options.call_timeout).boxed();
+        let Some(declared) = live.lost.run_until_cancelled(declaring).await else {
+            return Err(Error::Unreachable("the connection was lost".to_owned()));
+        };
+        // A binding needs a majority of nodes. This is how a process that only consumes notices that its node is cut off.
+        if matches!(declared, Err(Error::Unreachable(_))) && !live.is_receiving() {
+            live.leave_node();
+        }
+        declared
     }
 
     async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm> {
@@ -217,26 +226,36 @@ impl Bus for RabbitBus {
 
     async fn consume(&self, queue: &Queue, prefetch: u16) -> Result<Box<dyn Consumer>, Error> {
         let name = self.names.queue(queue);
-        let channel = self.link().await?.channel().await?;
-        let consumer_channel = ConsumerChannel::new(channel, self.options.call_timeout, self.closing.clone());
-        Ok(Box::new(RabbitConsumer::start(consumer_channel, &name, prefetch, self.count_for(&name)).await?))
+        let live = self.link().await?;
+        let consumer_channel = ConsumerChannel::new(live.channel().await?, self.options.call_timeout, self.closing.clone());
+        Ok(Box::new(RabbitConsumer::start(&live, consumer_channel, &name, prefetch, self.count_for(&name)).await?))
     }
 
     /// Returns the depth of a queue, or zero if it does not exist. `unsettled` counts only the unacknowledged messages of this
     /// process's consumers, because AMQP does not report those of others.
     async fn depth(&self, queue: &Queue) -> Result<Depth, Error> {
         let Some(found) = self.inspect_queue(queue).await? else { return Ok(Depth::default()) };
-        Ok(Depth { ready: u64::from(found.message_count()), unsettled: self.unsettled_of(&self.names.queue(queue)) })
+        Ok(Depth { ready: u64::from(found.message_count()), unsettled: self.held(queue) })
+    }
+
+    fn held(&self, queue: &Queue) -> u64 {
+        let (queue, counts) = (self.names.queue(queue), self.unsettled.lock().unwrap_or_else(PoisonError::into_inner));
+        let of_queue = counts.iter().filter(|(name, _)| *name == queue);
+        of_queue.filter_map(|(_, count)| count.upgrade()).map(|count| count.load(Ordering::Relaxed)).sum()
     }
 
     /// Checks that the broker accepts messages by publishing an unroutable probe, which is confirmed but not stored. The broker
-    /// reports a resource alarm only to publishers.
+    /// reports a resource alarm only to publishers. A node without a majority confirms the probe too, so overdue batches are
+    /// checked first.
     async fn takes_messages(&self) -> Result<(), Error> {
         let deadline = self.deadline_after(PROBE_TIMEOUT);
         let live = self.publishing.live(deadline).await?;
         let blocked = || Error::Blocked("the broker is low on memory or disk space".to_owned());
-        if live.is_blocked() {
+        if live.is_blocked() || self.bulk.try_live().is_some_and(|bulk| bulk.is_blocked()) {
             return Err(blocked());
+        }
+        if self.pending.is_overdue() {
+            return Err(Error::Unconfirmed);
         }
         let slot = self.next_slot.fetch_add(1, Ordering::Relaxed);
         let publishing = timeout_at(deadline, live.publishing(slot)).await.map_err(|_| blocked())??;

@@ -2,16 +2,19 @@
 
 use std::{
     future::{Future, poll_fn},
-    pin::Pin,
+    pin::{Pin, pin},
     task::Poll,
 };
 
+use futures_util::FutureExt;
 use lapin::{BasicProperties, Confirmation, PublisherConfirm, options::BasicPublishOptions};
 use rustc_hash::FxHashSet;
 use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     live::{Channel, to_bus_error},
+    pending::PendingBatch,
     topology::{NOWHERE_KEY, Names},
 };
 use crate::{Confirm, Error, Message};
@@ -22,14 +25,15 @@ const PERSISTENT: u8 = 2;
 
 type PendingPublish<'a> = Pin<Box<dyn Future<Output = lapin::Result<PublisherConfirm>> + Send + 'a>>;
 
-/// Publishes a batch in order and waits for the publisher confirms until `deadline`. Returns one outcome per message, in order,
-/// with `TimedOut` for confirms that did not arrive.
+/// Publishes a batch in order and waits for the publisher confirms. Returns one outcome per message, in order. A missing
+/// confirm is `TimedOut` if `progress` stalls, and `Closed` if the connection is `lost`.
 pub(super) async fn publish(
     channel: &Channel,
     names: &Names,
     partitions: u16,
     batch: &[Message],
-    deadline: Instant,
+    progress: &PendingBatch<'_>,
+    lost: &CancellationToken,
 ) -> Vec<Confirm> {
     let mut pending: Vec<PendingPublish<'_>> = Vec::with_capacity(batch.len());
     for message in batch {
@@ -43,14 +47,29 @@ pub(super) async fn publish(
     }
     let mut confirms = Vec::with_capacity(batch.len());
     let (mut returned, mut rejection) = (FxHashSet::default(), None);
+    let mut give_up = pin!(lost.run_until_cancelled(progress.stalled()));
+    // Once this is set, only the confirms that have already arrived are read.
+    let mut missing: Option<Confirm> = None;
     for future in pending {
-        let result = timeout_at(deadline, async { future.await?.await }).await;
+        let confirmation = async { future.await?.await };
+        let result = match missing.clone() {
+            Some(missing) => confirmation.now_or_never().ok_or(missing),
+            None => tokio::select! {
+                biased;
+                result = confirmation => Ok(result),
+                stalled = &mut give_up => Err(missing.insert(stalled.map_or(Confirm::Closed, |()| Confirm::TimedOut)).clone()),
+            },
+        };
         if let Ok(Err(error)) = &result
             && rejection.is_none()
         {
             rejection = Some(to_bus_error(error)).filter(|error| matches!(error, Error::Refused(_)));
         }
-        confirms.push(result.map_or(Confirm::TimedOut, |result| read(result, &mut returned)));
+        let confirm = result.map_or_else(|missing| missing, |result| read(result, &mut returned));
+        if confirm == Confirm::Stored && missing.is_none() {
+            progress.record_confirm();
+        }
+        confirms.push(confirm);
     }
     // A retry does not fix a rejection, and only the broker's text gives the cause, such as an oversized message or a missing
     // permission.
