@@ -114,6 +114,9 @@ stress/kills: ## Kill a simulated province 40 times, and measure memory and reco
 stress/failover: ## Kill and partition broker nodes and fail over the database, 10 times each (CIVILHUB_FAILOVERS)
 	$(OPTIMISED) CIVILHUB_FAILOVERS=$${CIVILHUB_FAILOVERS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::cluster::
 
+stress/failover-latest: ## Kill and partition broker nodes on RabbitMQ 4.2, where a cut-off node keeps running (needs micromamba)
+	$(OPTIMISED) CIVILHUB_RABBIT_BIN=$$(. scripts/common/lib.sh && fetched rabbitmq-server=4.2)/bin CIVILHUB_SHOW=1 scripts/test.sh crash::cluster::hub_survives_broker
+
 stress/rolling: ## Replace every role 10 times under load (CIVILHUB_ROLLS)
 	CIVILHUB_ROLLS=$${CIVILHUB_ROLLS:-10} CIVILHUB_SHOW=1 scripts/test.sh crash::rolling::
 

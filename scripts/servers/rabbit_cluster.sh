@@ -6,11 +6,14 @@
 #        rabbit_cluster.sh ctl DIR N ARGS…  rabbitmqctl against node N
 #        rabbit_cluster.sh eval DIR N TEXT  prints what an Erlang expression gives on node N
 #        rabbit_cluster.sh remove DIR       stops the nodes and removes the folder
+# CIVILHUB_RABBIT_BIN names the programs of another version, in a conda environment that also has Erlang.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 . "$here/../common/lib.sh"
 # Debian's wrapper in /usr/sbin would switch the user.
-bin=/usr/lib/rabbitmq/bin
+bin=${CIVILHUB_RABBIT_BIN:-/usr/lib/rabbitmq/bin}
+# conda does not link erl_call into its bin folder.
+[ -z "${CIVILHUB_RABBIT_BIN:-}" ] || PATH=$bin:$bin/../lib/erlang/bin:$PATH
 
 setup() { # environment of node $1
   local node=$dir/n$1
@@ -44,16 +47,17 @@ configure() {
     local amqp="amqp_$n"
     cat >"$dir/n$n/rabbitmq.conf" <<CONF
 listeners.tcp.1 = 127.0.0.1:${!amqp}
-cluster_formation.peer_discovery_backend = classic_config
-cluster_formation.classic_config.nodes.1 = c1x$epmd_port@localhost
-cluster_formation.classic_config.nodes.2 = c2x$epmd_port@localhost
-cluster_formation.classic_config.nodes.3 = c3x$epmd_port@localhost
-cluster_formation.randomized_startup_delay_range.min = 0
-cluster_formation.randomized_startup_delay_range.max = 1
 cluster_partition_handling = pause_minority
 vm_memory_high_watermark.absolute = 1GiB
 disk_free_limit.absolute = 50MB
 log.console = false
+CONF
+    # The first node starts alone. RabbitMQ 4 would wait for its peers.
+    [ "$n" = 1 ] || cat >>"$dir/n$n/rabbitmq.conf" <<CONF
+cluster_formation.peer_discovery_backend = classic_config
+cluster_formation.classic_config.nodes.1 = c1x$epmd_port@localhost
+cluster_formation.classic_config.nodes.2 = c2x$epmd_port@localhost
+cluster_formation.classic_config.nodes.3 = c3x$epmd_port@localhost
 CONF
   done
 }
@@ -102,12 +106,12 @@ end_watcher() {
   stop "$(cat "$dir/watcher.pid")" KILL 2
 }
 
-[ $# -ge 2 ] || { sed -n 3,8p "$0" >&2; exit 2; }
+[ $# -ge 2 ] || { sed -n 3,9p "$0" >&2; exit 2; }
 verb=$1 dir=$2
 shift 2
 case "$verb" in
   up)
-    "$here/../common/install.sh" rabbitmq-server
+    [ -n "${CIVILHUB_RABBIT_BIN:-}" ] || "$here/../common/install.sh" rabbitmq-server
     # Before the nodes: who waits for them may be killed meanwhile.
     [ $# = 0 ] || when_gone "$1" "$here/rabbit_cluster.sh" remove "$dir"
     # Another test may take a port between the choice and the start.
@@ -135,5 +139,5 @@ case "$verb" in
     end_watcher
     down
     rm -rf "$dir" ;;
-  *) sed -n 3,8p "$0" >&2; exit 2 ;;
+  *) sed -n 3,9p "$0" >&2; exit 2 ;;
 esac

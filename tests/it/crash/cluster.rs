@@ -2,17 +2,28 @@
 //! The database loses its standby, fails over and sees its old primary return. Nothing is lost or duplicated, and `/readyz`
 //! reports the true state.
 //!
-//! The suite runs each scenario once, and `make stress NAME=failover` ten times. Recovery times are printed.
+//! The suite runs each scenario once, and `make stress NAME=failover` ten times. `make stress NAME=failover-latest` runs the
+//! broker scenarios on RabbitMQ 4.2, and `CIVILHUB_CUT_OFF_ONLY=1` reduces them to the partition. Recovery times are printed.
 
 use std::{
     sync::{Arc, Mutex},
     time::{Duration, Instant},
 };
 
+use bus::{
+    Bus, Topology,
+    rabbit::{RabbitBus, RabbitOptions},
+};
 use tokio::{task::JoinHandle, time::sleep};
 
 use super::faults::LoadedHub;
-use crate::support::{broker::Broker, cluster::Cluster, eventually, http, hub::HubFolder, postgres::Postgres};
+use crate::support::{
+    broker::Broker,
+    cluster::Cluster,
+    eventually, http,
+    hub::{Backends, HubFolder},
+    postgres::Postgres,
+};
 
 /// Timeout for a node to rejoin, the hub to be ready or records to flow. All nodes share one machine.
 const LIMIT: Duration = Duration::from_secs(90);
@@ -120,9 +131,13 @@ async fn hub_survives_broker_node_failures() {
         let fixture = LoadedHub::with(persons(), LIMIT, &cluster.vhost(&vhost).await, Postgres::for_store().await).await;
         let readiness = Readiness::watch(fixture.hub()).await;
         cluster.sync().await;
-        kill(&cluster, &fixture, &readiness, &mut times).await;
-        cut_off(&cluster, &fixture, &readiness, &mut times).await;
-        lose_majority(&cluster, &fixture, &readiness, &mut times).await;
+        if std::env::var_os("CIVILHUB_CUT_OFF_ONLY").is_some() {
+            cut_off(&cluster, &fixture, &readiness, &mut times).await;
+        } else {
+            kill(&cluster, &fixture, &readiness, &mut times).await;
+            cut_off(&cluster, &fixture, &readiness, &mut times).await;
+            lose_majority(&cluster, &fixture, &readiness, &mut times).await;
+        }
         readiness.print();
         drop(readiness);
         fixture.finish().await;
@@ -146,7 +161,8 @@ async fn kill(cluster: &Cluster, fixture: &LoadedHub, readiness: &Readiness, tim
     fixture.flows("the node that is back").await;
 }
 
-/// Partitions the hub's node from the others. That node pauses, and the others continue.
+/// Partitions the hub's node from the others, which continue. On RabbitMQ 3.10 that node pauses. On 4.2 it keeps its
+/// connections and accepts new ones, so the hub must leave it.
 async fn cut_off(cluster: &Cluster, fixture: &LoadedHub, readiness: &Readiness, times: &mut Times) {
     let node = in_use(cluster, 1).await;
     let began = Instant::now();
@@ -155,19 +171,37 @@ async fn cut_off(cluster: &Cluster, fixture: &LoadedHub, readiness: &Readiness, 
     fixture.flows("a node that is cut off").await;
     readiness.wait_until_ready().await;
     times.note("a node cut off", began);
+    connect_starting_at(node, fixture.hub()).await;
     cluster.heal(node).await;
     wait_for_full_cluster(cluster).await;
     fixture.flows("a cluster that is whole again").await;
 }
 
-/// The only remaining node pauses. Nothing flows, and the hub reports that it is not ready.
+/// Opens the bus as a starting process does, with `node` first in the URL.
+async fn connect_starting_at(node: usize, hub: &HubFolder) {
+    let Backends::Servers { amqp, prefix, .. } = hub.backends().clone() else { unreachable!("this hub has servers") };
+    let hosts = amqp.split(['@', '/']).nth(3).unwrap();
+    let mut rotated: Vec<&str> = hosts.split(',').collect();
+    rotated.rotate_left(node - 1);
+    let began = Instant::now();
+    let options = RabbitOptions { prefix, ..RabbitOptions::new(amqp.replace(hosts, &rotated.join(","))) };
+    let bus = RabbitBus::connect(options).await.unwrap();
+    bus.declare(&Topology::default()).await.unwrap();
+    println!("a start at the node that is cut off: connected after {:.1?}", began.elapsed());
+    bus.close().await;
+}
+
+/// The only remaining node has no majority. Nothing flows, and the hub reports that it is not ready.
 async fn lose_majority(cluster: &Cluster, fixture: &LoadedHub, readiness: &Readiness, times: &mut Times) {
     let node = in_use(cluster, 1).await;
     let (one, other) = (node % 3 + 1, (node + 1) % 3 + 1);
+    let failed_connects = || fixture.hub().log_lines("the broker is not reachable");
+    let before = failed_connects();
     cluster.kill(one).await;
     cluster.kill(other).await;
-    // Until the node notices, it still confirms the probe's unroutable message, so readiness could flap.
-    eventually(LIMIT, "the last node stands still", async || cluster.is_closed(node).await).await;
+    // Readiness could flap until the node pauses (3.10) or the hub has given up on it (4.2).
+    let is_unusable = async || cluster.is_closed(node).await || failed_connects() > before;
+    eventually(LIMIT, "the last node is unusable", is_unusable).await;
     readiness.wait_until_missing("bus").await;
     let began = Instant::now();
     tokio::join!(cluster.restart(one), cluster.restart(other));
