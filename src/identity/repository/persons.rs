@@ -183,11 +183,6 @@ pub(crate) async fn lock_head_and_increment(tx: &mut Tx, applied: i64) -> Result
     Ok(first(tx.read(sql, &[applied.into()]).await?).unwrap_or_default())
 }
 
-/// Runs a trivial query, so that PostgreSQL does not end the transaction as idle.
-pub(crate) async fn keep_alive(tx: &mut Tx) -> Result<(), Error> {
-    tx.read(SELECT_REVISION, &[]).await.map(drop)
-}
-
 /// Takes the lock that serialises changes to households.
 pub(crate) async fn lock_households(tx: &mut Tx) -> Result<(), Error> {
     let sql = "UPDATE identity_turn SET turn = turn + 1 WHERE name = 'households'";

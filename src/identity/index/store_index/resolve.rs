@@ -34,8 +34,6 @@ use db::{Error, Tx};
 const MAX_ATTEMPTS: u32 = 20;
 /// Maximum backoff between two attempts.
 const MAX_BACKOFF: Duration = Duration::from_millis(200);
-/// How long the comparisons of a batch may run without a statement, because PostgreSQL ends a transaction that stays idle.
-const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 
 impl StoreIndex {
     /// Makes one attempt to match a batch of queries to persons and commit the result. Returns one resolution per query. The
@@ -83,14 +81,7 @@ impl StoreIndex {
         }
         let clock = self.timings.lap(Phase::Load, clock);
         batch.now = model::clock::millis();
-        let (mut decisions, mut idle_since) = (Vec::with_capacity(normalised.len()), clock);
-        for (query, statement) in normalised {
-            decisions.push(batch.decide(query, statement));
-            if idle_since.elapsed() > KEEP_ALIVE_INTERVAL {
-                repository::keep_alive(&mut tx).await?;
-                idle_since = self.timings.clock();
-            }
-        }
+        let decisions: Vec<_> = normalised.iter().map(|(query, statement)| batch.decide(query, statement)).collect();
         self.timings.lap(Phase::Decide, clock);
         if batch.is_empty() {
             // This rolls back the increment of the revision.
