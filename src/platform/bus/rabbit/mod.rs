@@ -64,7 +64,8 @@ pub struct RabbitOptions {
     pub connect_timeout: Duration,
     /// Timeout for any other request.
     pub call_timeout: Duration,
-    /// AMQP heartbeat interval, in whole seconds. A connection that is silent for twice as long counts as lost.
+    /// AMQP heartbeat interval, in whole seconds. A connection that is silent for twice as long counts as lost. The broker
+    /// takes up to three intervals to give the queues of a frozen process to another.
     pub heartbeat: Duration,
 }
 
@@ -77,7 +78,7 @@ impl RabbitOptions {
             confirm_timeout: Duration::from_secs(15),
             connect_timeout: Duration::from_secs(10),
             call_timeout: Duration::from_secs(10),
-            heartbeat: Duration::from_secs(10),
+            heartbeat: Duration::from_secs(8),
         }
     }
 }
