@@ -14,11 +14,6 @@ pub const KEYS: &str = "keys";
 /// The key in [`Process::plans`] for the time at which partner files were reloaded.
 pub const RENEWED: &str = "partners.since";
 
-/// Returns the key that a process puts in its heartbeat ([`Process::plans`]) if it can deliver to the partner with this slug.
-pub fn sends_to(partner: &str) -> String {
-    format!("sends.{partner}")
-}
-
 /// Filters `processes` to those that may still be routing records: they have the router role, have not stopped, and sent a
 /// heartbeat in the last minute. An embedded bus has one process at a time, so only the router with the latest heartbeat counts
 /// there.
