@@ -525,11 +525,12 @@ CREATE TABLE fact (
     due BIGINT NOT NULL,
     deleted BIGINT NOT NULL,
     deleted_on TEXT NOT NULL DEFAULT '',
+    shard_key TEXT,
     PRIMARY KEY (object_id)
 );
 CREATE INDEX fact_aid ON fact (substr(division, 1, 6), system) WHERE COALESCE(dataset IN ('assistance-case', 'welfare-entitlement'), FALSE) AND deleted = 0;
 CREATE INDEX fact_dataset ON fact (dataset);
-CREATE INDEX fact_due ON fact (due, object_id) WHERE due > 0;
+CREATE INDEX fact_due ON fact (COALESCE(shard_key, substr(object_id, length(object_id) - 3)), due) WHERE due > 0;
 CREATE INDEX fact_institution ON fact (subject) WHERE dataset = 'institution';
 
 -- Owner: src/routing/versions/repository/facts.rs
@@ -680,6 +681,16 @@ CREATE TABLE household_source (
 );
 CREATE INDEX household_source_key ON household_source (household_key);
 
+-- Owner: src/identity/repository/snapshots.rs
+-- The encrypted changes of each batch to the in-memory person index, which other routers apply.
+CREATE TABLE identity_delta (
+    revision BIGINT NOT NULL,
+    part BIGINT NOT NULL,
+    id BIGINT NOT NULL,
+    sealed TEXT NOT NULL,
+    PRIMARY KEY (revision, part)
+);
+
 -- Owner: src/identity/repository/changes.rs
 -- The outbox of merges and splits that holders of a person key must be notified of.
 CREATE TABLE identity_event (
@@ -729,6 +740,26 @@ CREATE TABLE identity_moved (
     kind TEXT NOT NULL,
     id TEXT NOT NULL,
     PRIMARY KEY (change, kind, id)
+);
+
+-- Owner: src/identity/repository/snapshots.rs
+-- The complete snapshot of the in-memory person index, and the one that is being written.
+CREATE TABLE identity_snapshot (
+    slot TEXT,
+    id BIGINT NOT NULL,
+    fingerprint TEXT NOT NULL,
+    revision BIGINT NOT NULL,
+    changes BIGINT NOT NULL,
+    PRIMARY KEY (slot)
+);
+
+-- Owner: src/identity/repository/snapshots.rs
+-- The encrypted chunks of those snapshots.
+CREATE TABLE identity_snapshot_part (
+    snapshot BIGINT NOT NULL,
+    part BIGINT NOT NULL,
+    sealed TEXT NOT NULL,
+    PRIMARY KEY (snapshot, part)
 );
 
 -- Owner: src/identity/repository/persons.rs
@@ -788,6 +819,29 @@ CREATE TABLE latest_past (
     records BIGINT NOT NULL
 );
 CREATE INDEX latest_past_pack ON latest_past (pack);
+
+-- Owner: src/platform/leases/repository.rs
+-- The owner and epoch of each partition, source system, partner and job.
+CREATE TABLE lease (
+    name TEXT,
+    owner TEXT NOT NULL,
+    epoch BIGINT NOT NULL,
+    PRIMARY KEY (name)
+);
+
+-- Owner: src/platform/leases/repository.rs
+-- The running processes that share work through leases.
+CREATE TABLE lease_member (
+    id TEXT,
+    role TEXT NOT NULL,
+    host TEXT NOT NULL,
+    pid BIGINT NOT NULL,
+    machine TEXT NOT NULL,
+    session_tag TEXT NOT NULL,
+    candidacies TEXT NOT NULL,
+    renewed_at BIGINT NOT NULL,
+    PRIMARY KEY (id)
+);
 
 -- Owner: src/routing/ledger/repository/chains.rs
 -- The audit log: one hash chain for each writer. A row holds one entry, or a pack of entries.
@@ -1627,6 +1681,17 @@ CREATE TABLE subject_scheme (
     backfill TEXT NOT NULL,
     PRIMARY KEY (partner, dataset)
 );
+
+-- Owner: src/services/supervision/repository.rs
+-- The records that each recent supervision result evaluated and wrote. Concurrent engines detect conflicts with it.
+CREATE TABLE supervision_result (
+    revision BIGINT,
+    at BIGINT NOT NULL,
+    evaluated TEXT NOT NULL,
+    written TEXT NOT NULL,
+    PRIMARY KEY (revision)
+);
+CREATE INDEX supervision_result_at ON supervision_result (at);
 
 -- Counts of records by day, system and state. Triggers maintain it.
 CREATE TABLE tally (
