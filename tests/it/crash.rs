@@ -21,6 +21,7 @@ use stub::Stub;
 
 mod cluster;
 mod faults;
+mod idle;
 mod kills;
 #[cfg(feature = "faults")]
 mod poison;

@@ -14,6 +14,7 @@ mod cancellation;
 mod dead_tally;
 mod expiry;
 mod fact_locks;
+mod idle;
 mod packs;
 mod reconciliation_history;
 mod rows;

@@ -99,6 +99,9 @@ pub async fn list(store: &Store, partner: Option<&str>) -> Result<Vec<BackfillJo
     Ok(store.read(&sql, &[partner.unwrap_or_default().into()]).await?.iter().map(job_from_row).collect())
 }
 
+/// Finds an open backfill job.
+pub(crate) const ANY_OPEN: db::WorkQueries = &["SELECT MAX(asked_at) FROM backfill WHERE state = 'open'"];
+
 /// Returns all open jobs, oldest first.
 pub(crate) async fn open_jobs(store: &Store) -> Result<Vec<BackfillJob>, Error> {
     let sql = format!("SELECT {COLUMNS} FROM backfill WHERE state = 'open' ORDER BY asked_at, id");

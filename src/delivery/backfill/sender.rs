@@ -29,11 +29,11 @@ use model::{
 use settings::{BusKind, keys::Keys};
 use versions::{latest, subjects};
 
-/// Polling interval for a batch in flight. `JOB_POLL_INTERVAL` is the polling interval for new jobs.
+/// Polling interval for a batch in flight. `JOB_POLL_INTERVAL` is the one for a job that cannot make progress.
 const PAUSE: Duration = Duration::from_millis(10);
 const JOB_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Number of idle polls between two compactions of the stored latest versions.
-const COMPACT_EVERY: u32 = 600;
+/// Interval between two compactions of the stored latest versions. They run only while no job makes progress.
+const COMPACT_EVERY: Duration = Duration::from_secs(600);
 /// How long after the last live record the hub still counts as having live traffic.
 const LIVE_TRAFFIC_WINDOW: Duration = Duration::from_secs(10);
 /// Lease time in milliseconds: how long a job belongs to the process that last advanced it.
@@ -75,7 +75,7 @@ impl BackfillSender {
     }
 
     async fn run_loop(self, cancel: CancellationToken) {
-        let (mut idle_polls, mut progress_by_job) = (0_u32, BTreeMap::new());
+        let (mut compact_at, mut progress_by_job) = (Instant::now() + COMPACT_EVERY, BTreeMap::new());
         while !cancel.is_cancelled() {
             let step = self.step_oldest_job(&mut progress_by_job).await.unwrap_or_else(|error| {
                 tracing::warn!(%error, "backfill step failed");
@@ -85,13 +85,19 @@ impl BackfillSender {
                 StepOutcome::Continue => {}
                 StepOutcome::Busy => clock::pause(PAUSE, &cancel).await,
                 StepOutcome::Idle => {
-                    idle_polls = idle_polls.wrapping_add(1);
-                    if idle_polls.is_multiple_of(COMPACT_EVERY)
-                        && let Err(error) = self.compact(&cancel).await
-                    {
-                        tracing::debug!(%error, "compaction of the latest versions failed, will retry");
+                    if Instant::now() >= compact_at {
+                        if let Err(error) = self.compact(&cancel).await {
+                            tracing::debug!(%error, "compaction of the latest versions failed, will retry");
+                        }
+                        compact_at = Instant::now() + COMPACT_EVERY;
                     }
-                    clock::pause(JOB_POLL_INTERVAL, &cancel).await;
+                    // A job that has just been stopped needs one more step, which counts its last batch.
+                    if progress_by_job.is_empty() {
+                        let work = self.store.wait_for_work(repository::ANY_OPEN, "", &cancel);
+                        let _ = tokio::time::timeout_at(compact_at.into(), work).await;
+                    } else {
+                        clock::pause(JOB_POLL_INTERVAL, &cancel).await;
+                    }
                 }
             }
         }

@@ -40,7 +40,11 @@ async fn process_resends(hub: Arc<Hub>, lane: Arc<Lane>, needs_new_id: bool, can
             tracing::warn!(subscription = %lane.subscription(), code = %error.fault().code, "cannot process resends, will retry");
             POLL_INTERVAL
         });
-        model::clock::pause(pause, &cancel).await;
+        if queue.is_empty() {
+            hub.store.wait_for_work(repository::OPEN_RESENDS, lane.subscription().as_str(), &cancel).await;
+        } else {
+            model::clock::pause(pause, &cancel).await;
+        }
     }
 }
 

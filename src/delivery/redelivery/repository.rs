@@ -115,6 +115,9 @@ pub(crate) struct ResendRequest {
     pub(crate) delivery: String,
 }
 
+/// Finds an open resend request of the partner `$1`.
+pub(crate) const OPEN_RESENDS: db::WorkQueries = &["SELECT MAX(at) FROM partner_resend WHERE state = 'open' AND partner = $1"];
+
 /// Loads up to `limit` of a partner's open resend requests, ordered by request time and then by the original delivery order.
 pub(crate) async fn open_resends(store: &Store, partner: &str, limit: usize) -> Result<Vec<ResendRequest>, Error> {
     // Join and sort only the requests within the limit, however many replays wait behind them.

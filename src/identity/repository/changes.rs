@@ -443,11 +443,14 @@ pub(crate) async fn first_unpublished_revision(store: &Store) -> Result<Option<i
     store.read(sql, &[]).await.map(first)
 }
 
+/// Selects one change for [`has_pending_changes`].
+pub(crate) const PENDING_CHANGE: &str =
+    "SELECT id FROM identity_event WHERE published = 0 UNION ALL SELECT id FROM identity_late LIMIT 1";
+
 /// Returns whether a person merge or split is still unpublished, or must still be applied to events that were stored
 /// concurrently with it.
 pub(crate) async fn has_pending_changes(store: &Store) -> Result<bool, Error> {
-    let sql = "SELECT id FROM identity_event WHERE published = 0 UNION ALL SELECT id FROM identity_late LIMIT 1";
-    Ok(!store.read(sql, &[]).await?.is_empty())
+    Ok(!store.read(PENDING_CHANGE, &[]).await?.is_empty())
 }
 
 /// Marks the merges and splits with these IDs as published in the outbox, and returns how many of them were unpublished.

@@ -7,7 +7,7 @@
 mod holders;
 mod resend;
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
@@ -40,7 +40,6 @@ use settings::keys::Keys;
 pub const SCHEMA: &str = "person-key/v1";
 /// Maximum number of outbox events read in one pass.
 const MAX_EVENTS_PER_PASS: i64 = 1_000;
-const PAUSE: Duration = Duration::from_secs(1);
 
 /// Returns the subscriptions that are entitled to person keys.
 pub type Entitled = dyn Fn() -> db::Pending<'static, Vec<SubscriptionId>> + Send + Sync;
@@ -68,7 +67,7 @@ pub fn run(
                 Ok(count) => tracing::info!(deliveries = count, "notified receivers of changed person keys"),
                 Err(error) => tracing::warn!(%error, "cannot publish person key changes yet, will retry"),
             }
-            clock::pause(PAUSE, &cancel).await;
+            store.wait_for_work(&[repository::PENDING_CHANGE], "", &cancel).await;
         }
     })
 }

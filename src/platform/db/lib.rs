@@ -29,6 +29,7 @@ mod error;
 mod fence;
 mod file_guard;
 pub mod health;
+mod idle;
 mod incompatible;
 pub mod indexes;
 pub mod migrations;
@@ -57,6 +58,7 @@ pub use arg::Arg;
 pub use error::{Error, FAILED, FILE_GONE, NO_ROOM, POOLED, ServerMisconfiguration, UNREACHABLE, WRITE_CONFLICT};
 pub use fence::{Fence, session_tag};
 pub use file_guard::reject_orphaned_wal;
+pub use idle::WorkQueries;
 pub use pool::poll_eagerly;
 pub use projection::RecordProjection;
 pub use repository::pages::{Pages, Slices};
@@ -106,6 +108,7 @@ pub struct Store {
     is_high_priority: bool,
     /// The lease that each transaction checks before it commits.
     fence: Option<Arc<Fence>>,
+    idle_loops: Arc<idle::IdleLoops>,
     /// The health of recent writes.
     writes: Arc<PassiveHealth>,
     /// The storage of archived ledger parts.

@@ -140,6 +140,7 @@ impl Store {
             file_guard: Opaque::default(),
             is_high_priority: false,
             fence: None,
+            idle_loops: Arc::default(),
             writes: Arc::default(),
             archive: None,
         }

@@ -543,6 +543,9 @@ pub(crate) struct MarkedDeadLetter {
     at: i64,
 }
 
+/// Finds a dead letter that is marked for replay.
+pub(crate) const ANY_MARKED: db::WorkQueries = &["SELECT id FROM dead WHERE state = 'replaying' ORDER BY place, id LIMIT 1"];
+
 /// Returns the oldest dead letters that are marked for replay.
 pub(crate) async fn oldest_marked(store: &Store, limit: i64) -> Result<Vec<MarkedDeadLetter>, Error> {
     let sql = "SELECT id, stage, subscription, body, at FROM dead WHERE state = 'replaying' ORDER BY place, id LIMIT $1";

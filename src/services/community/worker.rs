@@ -81,7 +81,8 @@ async fn run_until_cancelled(bus: Arc<dyn Bus>, services: CommunityServices, can
             done += changed;
         }
         if done == 0 {
-            clock::pause(PAUSE, &cancel).await;
+            let work = services.store.wait_for_work(matters::PENDING, "", &cancel);
+            let _ = tokio::time::timeout_at(next_tick.into(), work).await;
         }
     }
 }

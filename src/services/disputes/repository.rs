@@ -206,6 +206,10 @@ pub async fn of_partner(
     Ok(store.read(&sql, &args).await?.iter().map(dispute).collect())
 }
 
+/// Finds a dispute that is not closed yet.
+pub(super) const OPEN_DISPUTES: db::WorkQueries =
+    &["SELECT state FROM dispute WHERE state IN ('answered', 'opened', 'sent') ORDER BY state LIMIT 1"];
+
 /// The next step that an open dispute is ready for.
 #[derive(Clone, Copy)]
 pub(super) enum Stage {

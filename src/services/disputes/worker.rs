@@ -1,11 +1,7 @@
 //! The background task that advances disputes: it queues them for the owner, detects corrected records, collects receipts and
 //! closes them.
 
-use std::{
-    collections::BTreeMap,
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::{collections::BTreeMap, sync::Arc, time::Instant};
 
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
@@ -23,9 +19,7 @@ use super::{
 use bus::Bus;
 use db::Error;
 use ledger::Kind;
-use model::{agreements::Agreements, clock};
-
-const PAUSE: Duration = Duration::from_secs(1);
+use model::agreements::Agreements;
 
 /// Once a second until cancelled, queues new disputes, detects corrected records, collects partners' receipts and closes
 /// finished disputes.
@@ -41,7 +35,7 @@ pub fn run(
             if let Err(error) = pass(bus.as_ref(), &disputes, &agreements, &mut backoff).await {
                 tracing::warn!(code = %error.fault().code, "dispute pass failed, retrying");
             }
-            clock::pause(PAUSE, &cancel).await;
+            disputes.store.wait_for_work(repository::OPEN_DISPUTES, "", &cancel).await;
         }
     })
 }

@@ -36,6 +36,7 @@ use verification::{
     Provider, Reply, UNAVAILABLE,
     files::FOLDER_UNAVAILABLE,
     report,
+    repository::queries,
     storage::VerificationStore,
     worker::{self, Providers},
 };
@@ -55,6 +56,8 @@ pub fn public_key(keys: &Keys, partner: &str) -> String {
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum pause between two housekeeping passes, each of which covers all open requests.
 const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// Pause between two housekeeping passes while nothing is open, when they only purge expired details.
+const PURGE_INTERVAL: Duration = Duration::from_secs(60);
 /// Maximum time that deadline enforcement waits at startup for the first scan of all folders. A hanging server takes a minute
 /// per file.
 const FIRST_SCAN_TIMEOUT: Duration = Duration::from_secs(300);
@@ -151,7 +154,13 @@ async fn run_within(hub: Arc<Hub>, providers: Providers, scan_timeout: Duration,
         }
         // Housekeeping scans everything that is open. Back off so that it does not starve the lanes of the database during a
         // night with half a million queries.
-        clock::pause((began.elapsed() * 3).clamp(POLL_INTERVAL, MAX_PAUSE), &cancel).await;
+        let backoff = clock::pause((began.elapsed() * 3).clamp(POLL_INTERVAL, MAX_PAUSE), &cancel);
+        if has_begun {
+            let work = tokio::time::timeout(PURGE_INTERVAL, hub.store.wait_for_work(queries::UNFINISHED, "", &cancel));
+            let _ = tokio::join!(backoff, work);
+        } else {
+            backoff.await;
+        }
     }
     while lanes.join_next().await.is_some() {}
     // Otherwise `serve --once` could always end before housekeeping has run.
@@ -197,7 +206,10 @@ async fn lane(
         match result {
             // There may be more work, so continue without a pause.
             Ok(counts) if counts.sent + counts.answered > 0 => {}
-            Ok(_) => clock::pause(POLL_INTERVAL, &cancel).await,
+            Ok(_) if provider.as_ref().is_some_and(|provider| provider.folder().is_some()) => {
+                clock::pause(POLL_INTERVAL, &cancel).await;
+            }
+            Ok(_) => hub.store.wait_for_work(queries::PROVIDER_WORK, &code, &cancel).await,
             Err(error) => {
                 tracing::warn!(code = %error.fault().code, "an exchange lane failed, will retry");
                 clock::pause(POLL_INTERVAL, &cancel).await;

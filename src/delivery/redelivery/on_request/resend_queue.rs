@@ -12,6 +12,11 @@ const PREFETCH: usize = 10_000;
 pub(super) struct ResendQueue(Vec<ResendRequest>);
 
 impl ResendQueue {
+    /// Returns whether the last call of [`Self::first`] found nothing.
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// Returns the partner's first `limit` resend requests that are still open, in sending order. Reloads the cached order from
     /// the database when too few remain.
     pub(super) async fn first(&mut self, store: &Store, partner: &str, limit: usize) -> Result<&[ResendRequest], Error> {

@@ -10,7 +10,7 @@
 //! A replay is idempotent, because it keeps the message's ids. The router may have published a record's copies before it failed
 //! and parked the record. The replay then produces the same delivery ids, and the lanes skip those that have a receipt.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use futures_util::future::BoxFuture;
 use serde_json::json;
@@ -144,7 +144,8 @@ pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToke
             if let Err(error) = send_some(bus.as_ref(), &store, &keys).await {
                 tracing::warn!(%error, "dead letter replay failed, will retry");
             }
-            model::clock::pause(Duration::from_secs(1), &cancel).await;
+            // This returns at most once a second, which limits the rate.
+            store.wait_for_work(repository::ANY_MARKED, "", &cancel).await;
         }
     })
 }

@@ -391,6 +391,13 @@ pub(crate) async fn notifications_of(store: &Store, matter: &str) -> Result<Vec<
     Ok(store.read(sql, &[matter.into()]).await?.iter().map(summary).collect())
 }
 
+/// Finds a changed request, a changed case or an unsent notification.
+pub(crate) const PENDING: db::WorkQueries = &[
+    "SELECT noted_at FROM service_request WHERE news = 1 ORDER BY noted_at LIMIT 1",
+    "SELECT MAX(sequence) FROM service_case WHERE news = 1",
+    "SELECT at FROM service_telling WHERE state = 'due' ORDER BY at LIMIT 1",
+];
+
 /// Returns whether community services have work left: platform requests or source system cases with unprocessed changes, or
 /// outbox notifications waiting to be published.
 ///

@@ -3,7 +3,7 @@
 //! The settlement table acts as an outbox: a row is published once its `told` column matches its current state. Event IDs,
 //! sequences and booking dates derive from the row, so events republished after a crash are deduplicated.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
@@ -27,7 +27,6 @@ use settings::keys::Keys;
 
 /// The source system name of settlement records.
 const SYSTEM: &str = "settlement";
-const PAUSE: Duration = Duration::from_secs(1);
 /// Rows per batch.
 const PAGE: u16 = 512;
 /// Maximum lengths in the schema, in characters, of the fields that derive from institutions' input or the policy file.
@@ -42,7 +41,7 @@ pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToke
                 Ok(_) => {}
                 Err(error) => tracing::warn!(%error, "cannot publish settlements, retrying"),
             }
-            clock::pause(PAUSE, &cancel).await;
+            store.wait_for_work(settlements::ANY_UNPUBLISHED, "", &cancel).await;
         }
     })
 }

@@ -18,6 +18,10 @@ const INSERT: &str = "INSERT INTO settlement (settle_no, idem_key, request_hash,
      service, division, county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
      VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, 'SETTLED', '', $16, $17, '', '', $18)";
 
+/// Finds a settlement whose current state is not published yet.
+pub(crate) const ANY_UNPUBLISHED: db::WorkQueries =
+    &["SELECT settled_at FROM settlement WHERE told <> status || '/' || clearing_no ORDER BY settled_at LIMIT 1"];
+
 /// Selects one page of unpublished rows after a time and settlement number. A reversal entry uses the details of its
 /// original.
 const UNPUBLISHED: &str = "SELECT s.settle_no, s.idem_key, s.institution, s.visit_no, s.category, s.service, s.status, s.reverses, s.settled_on, \

@@ -41,6 +41,19 @@ pub(crate) async fn insert(
     tx.execute(sql, &[rows, request_no.into(), round.into(), as_of.into(), UNSCHEDULED.into()]).await.map(drop)
 }
 
+/// Finds a query to send to the provider `$1`, or a rejected answer that it must be notified of.
+pub const PROVIDER_WORK: db::WorkQueries = &[
+    "SELECT next_at FROM verification_query WHERE state = 'CREATED' AND provider = $1 ORDER BY next_at LIMIT 1",
+    "SELECT next_at FROM verification_query WHERE state = 'SENT' AND provider = $1 ORDER BY next_at LIMIT 1",
+    "SELECT next_at FROM verification_refusal WHERE provider = $1 AND told_at = 0 ORDER BY next_at LIMIT 1",
+];
+
+/// Finds a query that may expire, or a request that still needs its report.
+pub const UNFINISHED: db::WorkQueries = &[
+    "SELECT state FROM verification_query WHERE state IN ('ACKED', 'CREATED', 'SENT') ORDER BY state LIMIT 1",
+    "SELECT MAX(version) FROM verification WHERE state = 'OPEN'",
+];
+
 /// Selects some of a provider's queries for sending.
 #[derive(Clone, Copy)]
 pub(crate) enum Selection<'a> {
