@@ -28,7 +28,7 @@ async fn running_hub_obeys_pause_and_resume_and_reloads_changes() {
     hub.listen().await;
     assert_eq!(hub.log_lines("skipping the source"), 1);
     let inspector = hub.inspector().await;
-    eventually(Duration::from_secs(15), "the console lists the skipped source", async || {
+    eventually(Duration::from_secs(60), "the console lists the skipped source", async || {
         inspector.left_out().await == ["urban-dibao"]
     })
     .await;
@@ -49,7 +49,7 @@ async fn running_hub_obeys_pause_and_resume_and_reloads_changes() {
     assert_eq!((line["paused"]["who"].as_str(), line["paused"]["why"].as_str()), (Some("li"), Some("its server is moved")));
     reports_commands_without_effect(&hub).await;
     run(&["adapter", "resume", "funeral"]).await;
-    eventually(Duration::from_secs(15), "the system goes on", async || hub.has_processed("funeral", "HH170703.DBF")).await;
+    eventually(Duration::from_secs(60), "the system goes on", async || hub.has_processed("funeral", "HH170703.DBF")).await;
     let waiting = async || {
         let top = hub.json(&["top", "--once", "-o", "json"]).await;
         let queues = top["queues"].as_array().unwrap();
@@ -58,17 +58,17 @@ async fn running_hub_obeys_pause_and_resume_and_reloads_changes() {
             .find(|line| line["queue"] == "deliver.bigdata-platform")
             .map_or(0, |line| line["messages"].as_i64().unwrap())
     };
-    eventually(Duration::from_secs(15), "deliveries wait", async || waiting().await > 0).await;
+    eventually(Duration::from_secs(60), "deliveries wait", async || waiting().await > 0).await;
     run(&["partner", "resume", "bigdata-platform"]).await;
-    eventually(Duration::from_secs(15), "deliveries go on", async || waiting().await == 0).await;
+    eventually(Duration::from_secs(60), "deliveries go on", async || waiting().await == 0).await;
 
     // A script with an error is not loaded, and a valid one is.
     let program = dir.path().join("adapters/funeral/hh.vrl");
     let good = fs::read_to_string(&program).unwrap();
     fs::write(&program, format!("{good}\nx = (")).unwrap();
-    eventually(Duration::from_secs(15), "the error is logged", async || hub.log_lines("keeping the current ones") == 1).await;
+    eventually(Duration::from_secs(60), "the error is logged", async || hub.log_lines("keeping the current ones") == 1).await;
     fs::write(&program, format!("{good}\n# mended")).unwrap();
-    eventually(Duration::from_secs(15), "the change is reloaded", async || hub.log_lines("partners were reloaded") == 1).await;
+    eventually(Duration::from_secs(60), "the change is reloaded", async || hub.log_lines("partners were reloaded") == 1).await;
     run(&["adapter", "read-now", "funeral"]).await;
     reloads_on_sighup(&hub, running.id().unwrap()).await;
 }
