@@ -1,4 +1,4 @@
-//! The `supervision` role, which checks records against the supervision rules. Routers stand in while no process has this role.
+//! The `supervision` role, which checks records against the supervision rules. Routers do this while no process has the role.
 
 use std::sync::Arc;
 
