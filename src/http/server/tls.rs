@@ -6,7 +6,9 @@
 mod files;
 
 use std::{
+    convert::Infallible,
     net::SocketAddr,
+    pin::Pin,
     sync::{
         Arc, PoisonError, RwLock,
         atomic::{AtomicI64, Ordering},
@@ -116,6 +118,8 @@ pub struct ActiveCertificates(Arc<CertificateState>);
 
 /// A TLS listener that yields connections once their handshake is complete.
 pub struct TlsListener {
+    /// Owns the socket. It is not a separate task, so that dropping the listener frees the address at once for a reload.
+    accepting: Pin<Box<dyn Future<Output = Infallible> + Send + Sync>>,
     ready: mpsc::Receiver<(TlsStream<TcpStream>, Peer)>,
     address: SocketAddr,
     in_use: ActiveCertificates,
@@ -158,8 +162,8 @@ impl TlsListener {
         let current = Arc::new(CertificateState { files: files.clone(), loaded: RwLock::new(loaded) });
         tokio::spawn(Arc::clone(&current).watch(faults.is_empty().then_some(seen), cancel.clone()));
         let (send, ready) = mpsc::channel(64);
-        tokio::spawn(accept(tcp, Arc::clone(&current), send, MAX_HANDSHAKES));
-        Ok(Self { ready, address, in_use: ActiveCertificates(current) })
+        let accepting = Box::pin(run_handshakes(tcp, Arc::clone(&current), send, MAX_HANDSHAKES));
+        Ok(Self { accepting, ready, address, in_use: ActiveCertificates(current) })
     }
 
     /// Returns a handle to this listener's current certificates, to pass to [`Self::open_after`] for its replacement. The
@@ -179,10 +183,9 @@ impl Listener for TlsListener {
     type Addr = Peer;
 
     async fn accept(&mut self) -> (Self::Io, Self::Addr) {
-        match self.ready.recv().await {
-            Some(connection) => connection,
-            // The channel closes only if the TCP listener is permanently gone.
-            None => std::future::pending().await,
+        tokio::select! {
+            Some(connection) = self.ready.recv() => connection,
+            never = &mut self.accepting => match never {},
         }
     }
 
@@ -192,28 +195,17 @@ impl Listener for TlsListener {
 }
 
 /// Accepts TCP connections, performs at most `max_handshakes` TLS handshakes at once, and sends the established streams to
-/// `send`. Releases the address as soon as the channel's receiver is dropped, because a reload binds it again immediately.
-async fn accept(
+/// `send`.
+async fn run_handshakes(
     tcp: TcpListener,
     current: Arc<CertificateState>,
     send: mpsc::Sender<(TlsStream<TcpStream>, Peer)>,
     max_handshakes: usize,
-) {
-    tokio::select! {
-        () = send.closed() => {}
-        () = run_handshakes(&tcp, &current, &send, max_handshakes) => {}
-    }
-}
-
-async fn run_handshakes(
-    tcp: &TcpListener,
-    current: &CertificateState,
-    send: &mpsc::Sender<(TlsStream<TcpStream>, Peer)>,
-    max_handshakes: usize,
-) {
+) -> Infallible {
     let permits = Arc::new(Semaphore::new(max_handshakes));
     loop {
-        let Ok(permit) = Arc::clone(&permits).acquire_owned().await else { return };
+        // This cannot fail, because the semaphore is never closed.
+        let permit = Arc::clone(&permits).acquire_owned().await.ok();
         let Ok((stream, address)) = tcp.accept().await else {
             // The process may be out of file descriptors. Retry shortly.
             tokio::time::sleep(Duration::from_millis(200)).await;
@@ -244,29 +236,5 @@ fn log_rejected_client(peer: SocketAddr, error: &str) {
         multi_host::certificate_rejection(error).filter(|_| LAST_LOGGED_MINUTE.swap(minute, Ordering::Relaxed) != minute)
     {
         tracing::warn!(connection = %peer, reason, "rejected a client certificate");
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::path::PathBuf;
-
-    use super::*;
-
-    /// A reload binds the same address again immediately.
-    #[tokio::test]
-    async fn the_address_is_released_even_if_all_handshake_slots_are_busy() {
-        let loaded = RwLock::new(LoadedTls::bare());
-        let files = Tls {
-            listen: String::new(),
-            certificate: PathBuf::new(),
-            key: PathBuf::new(),
-            client_ca: PathBuf::new(),
-            partners_only: false,
-        };
-        let (tcp, (send, ready)) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), mpsc::channel(1));
-        let accepting = tokio::spawn(accept(tcp, Arc::new(CertificateState { files, loaded }), send, 0));
-        drop(ready);
-        timeout(Duration::from_secs(30), accepting).await.unwrap().unwrap();
     }
 }

@@ -150,6 +150,20 @@ async fn damaged_or_not_yet_valid_certificate_is_not_loaded() {
     running.stop().await;
 }
 
+/// A reload binds the same address again immediately. On one thread, no other task can run in between.
+#[tokio::test]
+async fn dropping_the_listener_frees_its_address_at_once() {
+    let (dir, cancel, reserved) =
+        (tempfile::tempdir().unwrap(), tokio_util::sync::CancellationToken::new(), crate::support::reserved_port());
+    issue(dir.path(), "server", 90);
+    let mut files = Config::load(None, Some(dir.path())).unwrap().tls;
+    (files.certificate, files.key) = (dir.path().join("server.pem"), dir.path().join("server.key"));
+    files.listen = reserved.local_addr().unwrap().to_string();
+    for _ in 0..2 {
+        assert_eq!(server::tls::TlsListener::open(&files, &cancel).await.unwrap().address().to_string(), files.listen);
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn bank_with_a_private_ca_is_queried_and_may_answer_in_gbk() {
     let (dir, cancel) = (tempfile::tempdir().unwrap(), tokio_util::sync::CancellationToken::new());

@@ -196,17 +196,7 @@ pub(super) fn stamps(files: &Tls) -> Stamps {
 mod tests {
     use std::{fs, os::unix::fs::PermissionsExt};
 
-    use tokio_rustls::rustls::server::ResolvesServerCertUsingSni;
-
     use super::*;
-
-    impl LoadedTls {
-        /// Returns a configuration without a certificate.
-        pub fn bare() -> Self {
-            let resolver = Arc::new(ResolvesServerCertUsingSni::new());
-            Self::of(ServerIdentity { chain: Vec::new(), resolver, damaged: None }, ClientCas::none()).unwrap()
-        }
-    }
 
     /// An unreadable, encrypted, unsupported or missing key each has its own message.
     #[test]
