@@ -5,12 +5,12 @@
 //! channel, the caller retries. Message IDs are derived from the content, so a duplicate is harmless. Only a
 //! [`Confirm::TooLarge`] message is not retried: the caller dead-letters it.
 //!
-//! There are two kinds of queue:
+//! The bus carries records to the routers. The partitions `records.<n>` each have a single active consumer, and the publisher
+//! chooses one by the hash of the partition key. The extra partition `records.priority` carries records that must not wait
+//! behind bulk loads ([`Route::is_priority`]).
 //!
-//! - The partitions `records.<n>` each have a single active consumer. The publisher chooses one by the hash of the partition
-//!   key. The extra partition `records.priority` carries records that must not wait behind bulk loads
-//!   ([`Route::is_priority`]).
-//! - Each receiver has one `deliver.<subscription>` queue, addressed by name.
+//! The hub keeps its `deliver.<subscription>` queues in the database, in the `outbox` crate, which shares this crate's types.
+//! The bus has such queues only during an upgrade and in benchmarks.
 
 use std::time::Duration;
 
@@ -21,11 +21,15 @@ use self::error::{has_different_arguments, is_limit, is_out_of_files};
 use model::event::SubscriptionId;
 
 pub mod batcher;
+pub mod buffer;
 pub mod embedded;
 mod error;
+pub mod gather;
 pub mod intake;
 mod message;
 pub mod metered;
+pub mod pack;
+pub mod packing;
 mod partition;
 pub mod rabbit;
 pub mod send;
@@ -39,7 +43,7 @@ pub use message::{Confirm, Message, Route};
 pub const PRIORITY: u16 = u16::MAX;
 
 /// One queue of the hub.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Queue {
     Records(u16),
     /// Records from publishers outside the hub, which [`intake`] moves to their partitions. Only RabbitMQ has this queue.
@@ -92,7 +96,7 @@ pub struct Topology {
 /// The number of messages in a queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Depth {
-    /// Messages waiting to be delivered.
+    /// Messages waiting to be delivered. Each may contain [several records](packing).
     pub ready: u64,
     /// Messages delivered to a consumer and not yet acknowledged.
     pub unsettled: u64,
@@ -148,10 +152,16 @@ pub trait Bus: Send + Sync {
     /// Returns the depth of a queue, or zero for an unknown queue.
     async fn depth(&self, queue: &Queue) -> Result<Depth, Error>;
 
-    /// Returns how many messages of a queue this process has received from a broker and not yet acknowledged. Unlike
+    /// Returns how many records of a queue this process has received from a broker and not yet acknowledged. Unlike
     /// [`Self::depth`], this makes no request, so it works while the broker is slow.
     fn held(&self, _queue: &Queue) -> u64 {
         0
+    }
+
+    /// Removes a queue if it is empty and has no consumer, and returns whether that was the case. A backend whose empty queues
+    /// cost nothing keeps it.
+    async fn remove_if_unused(&self, queue: &Queue) -> Result<bool, Error> {
+        Ok(self.depth(queue).await? == Depth::default())
     }
 
     /// Checks that a message published now would be stored. Cheap enough to call every second, because it probes only if
@@ -182,4 +192,7 @@ pub trait Consumer: Send {
     /// Acknowledges, requeues or dead-letters messages. A contiguous run of acks is sent as one frame. Acks are flushed when
     /// this returns.
     async fn settle(&mut self, verdicts: &[(Tag, Settle)]) -> Result<(), Error>;
+
+    /// Ends the consumer cleanly. If it is only dropped, the next consumer may flag more messages as redelivered.
+    async fn close(&mut self) {}
 }

@@ -27,7 +27,7 @@ impl Route {
 
     /// Returns the destination queue: the partner's queue for a delivery, and for a record the priority partition or the
     /// partition of its key. Returns `None` for a non-priority record if `partitions` is 0.
-    pub(crate) fn queue(&self, partitions: u16) -> Option<Queue> {
+    pub fn queue(&self, partitions: u16) -> Option<Queue> {
         match self {
             Self::Records { .. } if self.is_priority() => Some(Queue::Records(PRIORITY)),
             Self::Records { key, .. } => partition_of(key.as_str(), partitions).map(Queue::Records),

@@ -93,6 +93,10 @@ impl Bus for MeteredBus {
         self.inner.held(queue)
     }
 
+    async fn remove_if_unused(&self, queue: &Queue) -> Result<bool, Error> {
+        self.inner.remove_if_unused(queue).await
+    }
+
     async fn takes_messages(&self) -> Result<(), Error> {
         self.inner.depth(&Queue::Records(0)).await?;
         match self.publishing.status(PROBE_INTERVAL) {

@@ -26,7 +26,7 @@ use super::{
     consumer_channel::ConsumerChannel,
     live::{LastDelivery, LiveConnection, to_bus_error, with_timeout},
 };
-use crate::{Consumer, Error, Received, Settle, Tag};
+use crate::{Consumer, Error, Received, Settle, Tag, packing::records_in};
 
 /// Soft limit on the total body size of one fetch, in bytes. The data derived from a batch must fit into one SQL statement.
 const FETCH_BYTES: usize = 16 << 20;
@@ -44,7 +44,7 @@ pub(super) struct RabbitConsumer {
     /// Tags of the requeued messages. They stay with this consumer, because the broker would put them behind the prefetched
     /// ones.
     requeued: BTreeSet<u64>,
-    /// Number of messages received from the broker and not yet acknowledged, for `depth`.
+    /// Number of records received from the broker and not yet acknowledged, for `depth`.
     unsettled: Arc<AtomicU64>,
 }
 
@@ -122,9 +122,10 @@ async fn read_ahead(
                 break;
             }
         };
-        unsettled.fetch_add(1, Ordering::Relaxed);
+        let received = received(delivery);
+        unsettled.fetch_add(records_in(&received.id), Ordering::Relaxed);
         last_delivery.record();
-        let _ = sender.send(received(delivery)).await;
+        let _ = sender.send(received).await;
     }
     closed.cancel();
 }
@@ -147,7 +148,7 @@ impl Consumer for RabbitConsumer {
     async fn next(&mut self, max: usize, wait: Duration) -> Result<Vec<Received>, Error> {
         self.check()?;
         let mut batch = self.take_requeued(max);
-        if batch.is_empty() && max > 0 {
+        if batch.is_empty() && max > 0 && !wait.is_zero() {
             let deadline = Instant::now() + wait;
             let closed = self.closed.clone();
             tokio::select! {
@@ -204,10 +205,10 @@ impl Consumer for RabbitConsumer {
         burst.record_frames(frames.0.len());
         with_timeout(*call_limit, frames.sent()).await?;
         for tag in acks.union(&dead) {
-            self.unacked.remove(tag);
+            let records = self.unacked.remove(tag).map_or(0, |received| records_in(&received.id));
+            self.unsettled.fetch_sub(records, Ordering::Relaxed);
             self.requeued.remove(tag);
         }
-        self.unsettled.fetch_sub((acks.len() + dead.len()) as u64, Ordering::Relaxed);
         Ok(())
     }
 }

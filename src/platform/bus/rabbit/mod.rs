@@ -14,7 +14,10 @@ use std::{
 
 use async_trait::async_trait;
 use futures_util::FutureExt;
-use lapin::{options::QueueDeclareOptions, types::FieldTable};
+use lapin::{
+    options::{QueueDeclareOptions, QueueDeleteOptions},
+    types::FieldTable,
+};
 use secrecy::{ExposeSecret, SecretString};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
@@ -243,6 +246,17 @@ impl Bus for RabbitBus {
         let (queue, counts) = (self.names.queue(queue), self.unsettled.lock().unwrap_or_else(PoisonError::into_inner));
         let of_queue = counts.iter().filter(|(name, _)| *name == queue);
         of_queue.filter_map(|(_, count)| count.upgrade()).map(|count| count.load(Ordering::Relaxed)).sum()
+    }
+
+    async fn remove_if_unused(&self, queue: &Queue) -> Result<bool, Error> {
+        let Some(found) = self.inspect_queue(queue).await? else { return Ok(true) };
+        if found.message_count() > 0 || found.consumer_count() > 0 {
+            return Ok(false);
+        }
+        // Quorum queues do not support the options `if-empty` and `if-unused`.
+        let (channel, name) = (self.link().await?.channel().await?, self.names.queue(queue));
+        with_timeout(self.options.call_timeout, channel.queue_delete(name.into(), QueueDeleteOptions::default())).await?;
+        Ok(true)
     }
 
     /// Checks that the broker accepts messages by publishing an unroutable probe, which is confirmed but not stored. The broker

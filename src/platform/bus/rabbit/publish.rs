@@ -17,11 +17,13 @@ use super::{
     pending::PendingBatch,
     topology::{NOWHERE_KEY, Names},
 };
-use crate::{Confirm, Error, Message};
+use crate::{Confirm, Error, Message, packing::records_in};
 use model::event::cloud_event::MEDIA_TYPE;
 
 /// The AMQP delivery mode for persistent messages, which survive a broker restart.
 const PERSISTENT: u8 = 2;
+/// The content type of a message with several records.
+const PACK_MEDIA_TYPE: &str = "application/zstd";
 
 type PendingPublish<'a> = Pin<Box<dyn Future<Output = lapin::Result<PublisherConfirm>> + Send + 'a>>;
 
@@ -110,7 +112,7 @@ async fn send(channel: &Channel, names: &Names, partitions: u16, message: &Messa
     let properties = BasicProperties::default()
         .with_delivery_mode(PERSISTENT)
         .with_message_id(message.id.as_str().into())
-        .with_content_type(MEDIA_TYPE.into());
+        .with_content_type(if records_in(&message.id) > 1 { PACK_MEDIA_TYPE } else { MEDIA_TYPE }.into());
     // Until partitions are declared a record has no queue, and the broker returns it.
     let nowhere = || (names.deliver(), NOWHERE_KEY.to_owned());
     let (exchange, key) = message.route.queue(partitions).map_or_else(nowhere, |queue| names.binding(&queue));

@@ -21,14 +21,14 @@ use super::{
     live::{connect, with_timeout},
     topology::Names,
 };
-use crate::{Error, Queue};
+use crate::{Error, Queue, packing};
 
 /// Number of messages that the tap queue holds before it drops the oldest.
 const TAP_QUEUE_LENGTH: i32 = 1000;
 /// Timeout for each broker request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Passes the ID and body of a copy of each message arriving at `queue` to `show`, until `limit` are shown or `time` has
+/// Passes the ID and body of a copy of each record arriving at `queue` to `show`, until `limit` are shown or `time` has
 /// passed. The queue itself is not consumed. Returns the number shown. `on_ready` is called as soon as no new message can be
 /// missed.
 ///
@@ -75,8 +75,10 @@ pub async fn tap(
         let Ok(Some(delivery)) = timeout_at(deadline, consumer.next()).await else { break };
         let delivery = delivery.map_err(|error| Error::Unreachable(error.to_string()))?;
         let id = delivery.properties.message_id().as_ref().map(ToString::to_string).unwrap_or_default();
-        show(&id, Bytes::from(delivery.data));
-        shown += 1;
+        for (id, body) in packing::unpack(id, delivery.data.into()).into_iter().take(limit - shown) {
+            show(&id, body);
+            shown += 1;
+        }
     }
     live.close().await;
     Ok(shown)
