@@ -33,8 +33,13 @@ pub(crate) const IS_PRIMARY: &str = "SELECT CASE WHEN pg_is_in_recovery() THEN 0
 /// Takes the advisory lock named `$1` until the end of the transaction.
 pub(crate) const ADVISORY_LOCK: &str = "SELECT CAST(1 AS BIGINT) FROM pg_advisory_xact_lock(hashtext($1))";
 
-/// Returns a row if the lease `$1` has the owner `$2` and the epoch `$3`, and keeps it so until the end of the transaction.
-pub(crate) const LOCK_LEASE: &str = "SELECT epoch FROM lease WHERE name = $1 AND owner = $2 AND epoch = $3 FOR SHARE";
+/// Returns the name and epoch of each lease that the owner `$2` holds, among those on the lines of `$1`. They cannot change
+/// until the end of the transaction.
+pub(crate) const LOCK_LEASES: &str =
+    "SELECT name, epoch FROM lease WHERE name = ANY (string_to_array($1, chr(10))) AND owner = $2 ORDER BY name FOR SHARE";
+
+/// Sends each row as a notification on the channel `$2`.
+pub(crate) const NOTIFY: &str = "SELECT COUNT(pg_notify($2, value ->> 0)) FROM {rows}";
 
 /// Terminates this user's sessions with the tag `$1` whose transaction is over five seconds old, unless that is the caller's own
 /// tag `$2`.

@@ -8,22 +8,24 @@ use std::{
 use crate::{Error, Store, Tx, catalogue};
 
 /// The lease under which a database handle writes.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Fence {
     pub lease: String,
     pub owner: String,
     pub epoch: i64,
 }
 
-impl Fence {
-    /// Fails unless the lease is still held. Otherwise it cannot change hands until the transaction ends.
-    pub(crate) async fn check(&self, tx: &mut Tx) -> Result<(), Error> {
-        let args = [self.lease.as_str().into(), self.owner.as_str().into(), self.epoch.into()];
-        if tx.read(catalogue::LOCK_LEASE, &args).await?.is_empty() {
-            // This is not a `Conflict`, which callers may take to mean that their data is already stored.
-            return Err(Error::Unreachable(format!("it rejects this write, because the lease `{}` has a new owner", self.lease)));
+/// Fails unless all these leases of one owner are still held. Otherwise they cannot change hands until the transaction ends.
+pub(crate) async fn check(fences: &[Fence], tx: &mut Tx) -> Result<(), Error> {
+    let Some(first) = fences.first() else { return Ok(()) };
+    let names: Vec<&str> = fences.iter().map(|fence| fence.lease.as_str()).collect();
+    let held = tx.read(catalogue::LOCK_LEASES, &[names.join("\n").into(), first.owner.as_str().into()]).await?;
+    match fences.iter().find(|fence| !held.iter().any(|row| row.str(0) == fence.lease && row.int(1) == fence.epoch)) {
+        // This is not a `Conflict`, which callers may take to mean that their data is already stored.
+        Some(lost) => {
+            Err(Error::Unreachable(format!("it rejects this write, because the lease `{}` has a new owner", lost.lease)))
         }
-        Ok(())
+        None => Ok(()),
     }
 }
 
@@ -36,7 +38,12 @@ pub fn session_tag() -> &'static str {
 impl Store {
     /// Returns a PostgreSQL handle whose transactions commit only while the lease in `fence` is held.
     pub fn fenced(&self, fence: Fence) -> Self {
-        Self { fence: Some(Arc::new(fence)), ..self.clone() }
+        Self { fences: Arc::new([fence]), ..self.clone() }
+    }
+
+    /// Returns a handle whose transactions commit only while the leases of all `others` are held.
+    pub fn fenced_like<'a>(&self, others: impl Iterator<Item = &'a Self>) -> Self {
+        Self { fences: others.flat_map(|other| other.fences.iter().cloned()).collect(), ..self.clone() }
     }
 
     /// Terminates the PostgreSQL sessions of another process that have been in a transaction for over five seconds. `tag` is

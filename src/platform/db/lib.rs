@@ -49,6 +49,7 @@ mod result_row;
 mod rows;
 pub mod sealed;
 pub mod setup;
+mod signals;
 mod tx;
 mod warm_pool;
 mod write_lock;
@@ -106,9 +107,10 @@ pub struct Store {
     /// Detects replaced SQLite files.
     file_guard: Opaque<FileGuard>,
     is_high_priority: bool,
-    /// The lease that each transaction checks before it commits.
-    fence: Option<Arc<Fence>>,
+    /// The leases that each transaction checks before it commits.
+    fences: Arc<[Fence]>,
     idle_loops: Arc<idle::IdleLoops>,
+    signals: Arc<signals::Signals>,
     /// The health of recent writes.
     writes: Arc<PassiveHealth>,
     /// The storage of archived ledger parts.

@@ -17,7 +17,10 @@ use sqlx::{
     migrate::{MigrateError, Migrator},
 };
 
-use super::{Backend, Error, Pending, Store, file_guard, health, migrations, pool, primary, privileges, setup, with_timeout};
+use super::{
+    Backend, Error, Pending, Store, file_guard, health, migrations, pool, primary, privileges, setup, signals::Signals,
+    with_timeout,
+};
 use files::permissions;
 use model::opaque::Opaque;
 use settings::sqlite;
@@ -94,7 +97,7 @@ impl Store {
             && backend == Backend::Postgres
         {
             let [pool, reserved] = primary::pools(servers, pool::split_connections(connections)).await?;
-            return Ok(Self::from_pools(backend, [pool.clone(), pool], Some(reserved)));
+            return Ok(Self::from_pools(backend, [pool.clone(), pool], Some(reserved), connections));
         }
         let url = if backend == Backend::Sqlite && !url.contains('?') { format!("{url}?mode=rwc") } else { url.to_owned() };
         let options =
@@ -106,7 +109,7 @@ impl Store {
                 ([pool.clone(), pool], Some(reserved))
             }
         };
-        Ok(Self::from_pools(backend, pools, reserved))
+        Ok(Self::from_pools(backend, pools, reserved, connections))
     }
 
     /// Opens a migrated SQLite database in `folder`, for tests. New databases are copied from a template, because migrating
@@ -130,7 +133,7 @@ impl Store {
         Ok(store)
     }
 
-    fn from_pools(backend: Backend, [pool, writers]: [AnyPool; 2], reserved: Option<AnyPool>) -> Self {
+    fn from_pools(backend: Backend, [pool, writers]: [AnyPool; 2], reserved: Option<AnyPool>, connections: u16) -> Self {
         Self {
             pool: Opaque::new(pool),
             writers: Opaque::new(writers),
@@ -139,8 +142,9 @@ impl Store {
             writer: Opaque::default(),
             file_guard: Opaque::default(),
             is_high_priority: false,
-            fence: None,
+            fences: Arc::default(),
             idle_loops: Arc::default(),
+            signals: Arc::new(Signals::new(backend == Backend::Postgres && pool::has_room_for_a_listener(connections))),
             writes: Arc::default(),
             archive: None,
         }

@@ -76,7 +76,13 @@ pub(super) fn with_buffer_shrinking(options: AnyPoolOptions) -> AnyPoolOptions {
 /// connection each is enough, because a transaction never needs a second.
 pub(super) fn split_connections(connections: u16) -> [u32; 2] {
     let high_priority = (connections / 3).max(1);
-    [connections.saturating_sub(high_priority).max(1), high_priority].map(u32::from)
+    let listener = u16::from(has_room_for_a_listener(connections));
+    [connections.saturating_sub(high_priority + listener).max(1), high_priority].map(u32::from)
+}
+
+/// Returns whether one of this many PostgreSQL connections is left out of the pools, to listen for signals.
+pub(super) fn has_room_for_a_listener(connections: u16) -> bool {
+    connections > 4
 }
 
 /// Opens two PostgreSQL connection pools of the given sizes, and returns them in the same order: general, then high-priority.

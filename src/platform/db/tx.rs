@@ -1,12 +1,12 @@
 //! [`Tx`]: a write transaction.
 
-use std::{borrow::BorrowMut, time::Instant};
+use std::{borrow::BorrowMut, sync::Arc, time::Instant};
 
 use super::{
     Arg, Backend, Error, Pending, Row, Store, arg::bind, error::READ_ONLY, pooled_connection::PooledConnection, with_timeout,
     write_lock::WriteGuard,
 };
-use crate::catalogue;
+use crate::{catalogue, fence};
 use telemetry::record;
 
 /// A write transaction.
@@ -15,6 +15,8 @@ pub struct Tx {
     /// `None` until the transaction begins. A trait object, for the same reason as [opaque](model::opaque) values.
     running: Box<dyn BorrowMut<Option<ActiveTransaction>> + Send>,
     buffered: Vec<Statement>,
+    /// The signals to raise after the commit.
+    signals: Vec<String>,
     /// Whether it wrote anything. Only then does its commit prove write health, because PostgreSQL commits an empty
     /// transaction without its standby.
     pub(super) wrote: bool,
@@ -41,7 +43,7 @@ struct Statement {
 
 impl Tx {
     pub(super) fn draft(store: Store) -> Self {
-        Self { store, running: Box::new(None), buffered: Vec::new(), wrote: false }
+        Self { store, running: Box::new(None), buffered: Vec::new(), signals: Vec::new(), wrote: false }
     }
 
     fn running(&mut self) -> &mut Option<ActiveTransaction> {
@@ -166,15 +168,19 @@ impl Tx {
         }
     }
 
+    /// Wakes the [subscribers](Store::subscribe) to `name` once this transaction has committed.
+    pub fn signal(&mut self, name: String) {
+        self.signals.push(name);
+    }
+
     pub fn commit(self) -> Pending<'static, ()> {
         Box::pin(self.end())
     }
 
     async fn end(mut self) -> Result<(), Error> {
         self.begin().await?;
-        if let Some(fence) = self.store.fence.clone() {
-            fence.check(&mut self).await?;
-        }
+        let fences = Arc::clone(&self.store.fences);
+        fence::check(&fences, &mut self).await?;
         let Some(ActiveTransaction { inner, began, writer }) = self.running().take() else { return Ok(()) };
         let committed = match inner {
             BackendTransaction::Sqlite(transaction) => match with_timeout(transaction.commit()).await {
@@ -186,6 +192,9 @@ impl Tx {
         let committed = self.store.track_write_health(committed);
         if committed.is_ok() && self.wrote {
             self.store.writes.worked();
+        }
+        if committed.is_ok() {
+            self.store.signals.raise(std::mem::take(&mut self.signals));
         }
         record::transaction(began);
         if let Some(guard) = writer {
