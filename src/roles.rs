@@ -16,10 +16,7 @@ mod supervision;
 use std::{
     collections::BTreeMap,
     net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU32},
-    },
+    sync::{Arc, atomic::AtomicBool},
     time::{Duration, Instant},
 };
 
@@ -38,6 +35,7 @@ use lake::LakeTarget;
 use leases::Leases;
 use runtime::{AT_START, Hub, agreement_audit, bulk::BulkRuntime, monitor::Watch, reload, restart};
 use server::tls::ActiveCertificates;
+use settings::BusKind;
 use telemetry::{label, record};
 
 /// The shutdown deadline for closing the database. The Helm chart allows 30 s, of which running batches may use 25 s.
@@ -103,8 +101,6 @@ pub struct RunningHub {
     idle: Vec<(String, Arc<AtomicBool>)>,
     /// For each system, whether its reread keeps failing.
     stalls: BTreeMap<String, Stall>,
-    /// The number of failed searches for lost deliveries.
-    failed_searches: Arc<AtomicU32>,
     /// Whether this process replays dead letters.
     runs_replays: bool,
     /// Whether this process handles community service requests.
@@ -122,8 +118,8 @@ impl RunningHub {
     /// Starts the background tasks and HTTP listeners of `role` on an opened hub, and returns the handle used to reload or stop
     /// them.
     pub async fn start(hub: &Arc<Hub>, role: Role) -> Result<Self, Vec<Fault>> {
-        let partitions = if role.covers(Role::Router) { hub.config.bus.partitions } else { 0 };
-        Self::start_on(hub, role, Arc::new(BulkRuntime::start(partitions)), None).await
+        let router_workers = if role.covers(Role::Router) { hub.router_workers() } else { 0 };
+        Self::start_on(hub, role, Arc::new(BulkRuntime::start(router_workers)), None).await
     }
 
     async fn start_on(
@@ -152,7 +148,6 @@ impl RunningHub {
             bulk,
             idle: Vec::new(),
             stalls: BTreeMap::new(),
-            failed_searches: Arc::default(),
             runs_replays: false,
             runs_community: false,
             lakes: Vec::new(),
@@ -169,6 +164,7 @@ impl RunningHub {
         if !agreement_audit::record_changes(hub).await {
             running.spawn_loop(agreement_audit::retry_recording);
         }
+        running.start_signals();
         if role.covers(Role::Deliver) {
             running.start_deliver().await?;
         }
@@ -197,6 +193,16 @@ impl RunningHub {
         running.spawn_loop(move |_, cancel| leases.coordinate(cancel));
         running.spawn_loop(move |hub, cancel| Watch::new(&hub, role.name()).run(cancel));
         Ok(running)
+    }
+
+    /// Exchanges wake-up signals with the other processes, so that new messages in the outbox do not wait for the next poll.
+    fn start_signals(&mut self) {
+        if self.hub.config.bus.kind == BusKind::Rabbitmq {
+            self.spawn_loop(|hub, cancel| hub.store.clone().send_signals(cancel));
+            if self.role.covers(Role::Router) || self.role.covers(Role::Deliver) {
+                self.spawn_loop(|hub, cancel| hub.store.clone().receive_signals(cancel));
+            }
+        }
     }
 
     /// Spawns a background loop that restarts after a panic.

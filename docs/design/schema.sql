@@ -190,17 +190,6 @@ CREATE TABLE arrival (
     PRIMARY KEY (occurrence)
 );
 
--- Owner: src/delivery/redelivery/repository.rs
--- The last search for lost deliveries of each partner, with its result.
-CREATE TABLE astray (
-    subscription TEXT,
-    at BIGINT NOT NULL,
-    sent BIGINT NOT NULL,
-    past BIGINT NOT NULL,
-    lost BIGINT NOT NULL,
-    PRIMARY KEY (subscription)
-);
-
 -- Owner: src/routing/poison/repository.rs
 -- How often processing of a message has been started, to detect poison messages.
 CREATE TABLE attempt (
@@ -1049,11 +1038,45 @@ CREATE TABLE object_past (
     PRIMARY KEY (object_id, event_id)
 );
 
--- Owner: src/routing/ledger/repository/receipts.rs
--- How many deliveries each partner is still due. Each batch adds a row, and rows are summed periodically.
-CREATE TABLE owed (
-    subscription TEXT NOT NULL,
+-- Owner: src/platform/outbox/repository.rs
+-- Waiting deliveries, and the records that the hub creates. A row holds up to 128 messages of one queue.
+CREATE TABLE outbox (
+    id INTEGER,
+    queue TEXT NOT NULL,
+    messages BIGINT NOT NULL,
+    bytes BIGINT NOT NULL,
+    acknowledged BIGINT NOT NULL,
+    done TEXT NOT NULL,
+    at BIGINT NOT NULL,
+    body TEXT NOT NULL,
+    PRIMARY KEY (id)
+);
+CREATE INDEX outbox_begun ON outbox (queue) WHERE acknowledged > 0;
+CREATE INDEX outbox_queue ON outbox (queue, id);
+
+-- Owner: src/platform/outbox/repository.rs
+-- What the consumers of an outbox queue may already have attempted.
+CREATE TABLE outbox_consumer (
+    queue TEXT,
+    unclosed BIGINT NOT NULL,
+    attempted_id BIGINT NOT NULL,
+    PRIMARY KEY (queue)
+);
+
+-- Owner: src/platform/outbox/repository.rs
+-- Changes of the number of messages in each outbox queue. A queue's depth is their sum.
+CREATE TABLE outbox_depth (
+    queue TEXT NOT NULL,
     messages BIGINT NOT NULL
+);
+
+-- Owner: src/platform/outbox/repository.rs
+-- The running taps, each of which gets copies of the new rows of an outbox queue.
+CREATE TABLE outbox_tap (
+    name TEXT,
+    queue TEXT NOT NULL,
+    renewed_at BIGINT NOT NULL,
+    PRIMARY KEY (name)
 );
 
 -- Owner: src/http/api/repository.rs
@@ -1724,8 +1747,8 @@ CREATE TABLE unit_population (
 );
 CREATE INDEX unit_population_township ON unit_population (township);
 
--- Owner: src/routing/ledger/repository/arrival.rs
--- The outbox of records that the hub originates, until a router has counted them.
+-- Owner: src/ops/runtime/repository.rs
+-- The records that version 0.2 kept until a router had counted them. The first start moves them to the outbox.
 CREATE TABLE unrouted (
     occurrence TEXT,
     place BIGINT NOT NULL,

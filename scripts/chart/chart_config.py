@@ -30,6 +30,8 @@ from chart_pod import SHARE, UNKNOWN, Manifest, Pod, Wrong, environment, lay_out
 LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 # Where the lake lies without a `lake.url`.
 LAKE = "/var/lib/civilhub/lake"
+# The default of `bus.partitions` on RabbitMQ, which the chart always uses.
+RABBITMQ_PARTITIONS = 16
 
 
 def check(pod: Pod, root: Path, binary: str) -> Iterator[str]:
@@ -63,8 +65,8 @@ def credentials(pod: Pod, root: Path, manifests: list[Manifest], sources: Path) 
 
 def routers(pod: Pod, root: Path, manifests: list[Manifest], sources: Path) -> Iterator[str]:
     """A partition has one active router: more routers than partitions stand idle for ever."""
-    partitions = [layer.get("bus", {}).get("partitions") for layer in layers(pod, root, sources)]
-    partitions = [number for number in partitions if number][-1]
+    _built_in, *files = layers(pod, root, sources)
+    partitions = next((file.get("bus", {}).get("partitions") for file in files), None) or RABBITMQ_PARTITIONS
     most = 0
     for manifest in manifests:
         spec = manifest.get("spec") or {}

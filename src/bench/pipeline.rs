@@ -31,6 +31,7 @@ use lake::LakeTarget;
 use ledger::books::books;
 use mapping::{Row, data::RowMetadata};
 use model::event::{Delivery, Outcome, SubscriptionId, Target};
+use router::RouterPool;
 use runtime::Hub;
 use sources::{Batch, Position, Source};
 
@@ -73,7 +74,7 @@ pub async fn run(hub: &Arc<Hub>, records: u64, persons: u64) -> Result<Measure, 
     Ok(measure)
 }
 
-/// Starts the payment adapter reading from `source`, a router for each partition, and the benchmark partner's delivery worker.
+/// Starts the payment adapter reading from `source`, the router workers, and the benchmark partner's delivery worker.
 pub(super) fn start(hub: &Arc<Hub>, source: Box<dyn Source>) -> Result<BenchPipeline, Fault> {
     start_with(hub, PAYMENTS, source, None)
 }
@@ -98,7 +99,7 @@ pub(super) fn start_with(
     let worker = Worker {
         lane: Lane::new(subscription.clone(), Box::new(Sink(Arc::clone(&delivered), lake)), lane::Settings::default()),
         subscription,
-        bus: Arc::clone(&hub.bus),
+        outbox: hub.outbox(),
         store: hub.store.clone(),
         keys: hub.keys.clone(),
         agreements: Arc::clone(&hub.agreements),
@@ -108,9 +109,12 @@ pub(super) fn start_with(
         control: ControlView::default(),
     };
     tasks.spawn(worker.run(cancel.clone()));
-    let router = Arc::new(hub.router());
+    let (router, pool) = (Arc::new(hub.router()), RouterPool::new(hub.router_workers()));
+    for index in 0..hub.router_workers() {
+        tasks.spawn(pool.run_worker(index, Arc::clone(&router), cancel.clone()));
+    }
     for partition in 0..hub.config.bus.partitions {
-        tasks.spawn(Arc::clone(&router).run(partition, cancel.clone()));
+        tasks.spawn(pool.route(partition, hub.store.clone(), cancel.clone()));
     }
     let (store, keys, control) = (hub.store.clone(), hub.keys.clone(), ControlView::default());
     let shared = AdapterContext {

@@ -1,6 +1,12 @@
 //! `civilhub tap <queue> [--masked]`
 
-use std::{fs, os::unix::fs::MetadataExt, path::Path, process::ExitCode, time::Duration};
+use std::{
+    fs,
+    os::unix::fs::MetadataExt,
+    path::Path,
+    process::ExitCode,
+    time::{Duration, Instant},
+};
 
 use serde_json::{Value, json};
 
@@ -12,7 +18,11 @@ use bus::{
 };
 use errors::Fault;
 use model::clock;
+use outbox::tap::Tap;
 use settings::{BusKind, Config};
+
+/// How often the copies of new deliveries are read.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -44,6 +54,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     let mut shown = 0;
     match config.bus.kind {
+        _ if matches!(queue, Queue::Deliver(_)) => shown = Box::pin(tap_outbox(global, &queue, &args)).await?,
         BusKind::Embedded => {
             for message in peek_embedded(&config, &queue, args.count).await?.ok_or_else(no_such_queue)? {
                 show(&message.0, &message.1, args.masked);
@@ -51,7 +62,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             }
         }
         BusKind::Rabbitmq => {
-            let on_ready = || eprintln!("showing messages that arrive in `{}` from now on", args.queue);
+            let on_ready = || announce(&args.queue);
             let print = |id: &str, body: bytes::Bytes| show(id, &body, args.masked);
             let tapped = tap::tap(&config.bus.url, &config.bus.prefix, &queue, args.count, args.time, on_ready, print);
             shown = tapped.await.map_err(|error| error.fault())?;
@@ -59,6 +70,39 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     eprintln!("{shown} messages");
     Ok(ExitCode::SUCCESS)
+}
+
+fn announce(queue: &str) {
+    eprintln!("showing messages that arrive in `{queue}` from now on");
+}
+
+/// Shows the messages of a delivery queue, and returns their number. As for the other queues, these are the waiting ones in
+/// embedded mode and the arriving ones on RabbitMQ.
+async fn tap_outbox(global: &Global, queue: &Queue, args: &Args) -> anyhow::Result<usize> {
+    let (config, store) = global.store().await?;
+    let keys = super::load_checked_keys(&config, &store).await?;
+    let is_sampled = db::repository::queue_depths(&store).await?.iter().any(|sample| sample.queue == args.queue);
+    if !is_sampled && !outbox::depths(&store).await?.contains_key(&args.queue) {
+        return Err(no_such_queue().into());
+    }
+    let print = |messages: Vec<(String, bytes::Bytes)>, limit: usize| {
+        messages.iter().take(limit).for_each(|(id, body)| show(id, body, args.masked));
+        messages.len().min(limit)
+    };
+    let mut shown = 0;
+    if config.bus.kind == BusKind::Embedded {
+        shown = print(outbox::tap::peek(&store, &keys, queue, args.count).await?, args.count);
+    } else {
+        let (tap, began) = (Tap::start(&store, &keys, queue).await?, Instant::now());
+        announce(&args.queue);
+        while shown < args.count && began.elapsed() < args.time {
+            tokio::time::sleep(POLL_INTERVAL).await;
+            shown += print(tap.take().await?, args.count - shown);
+        }
+        tap.stop().await?;
+    }
+    store.close().await;
+    Ok(shown)
 }
 
 fn no_such_queue() -> Fault {

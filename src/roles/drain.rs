@@ -41,15 +41,15 @@ impl RunningHub {
         if self.runs_community && !matches!(community::worker::pending(&self.hub.store).await, Ok(false)) {
             return false;
         }
-        for queue in self.hub.queues() {
-            if matches!(&queue, Queue::Deliver(partner) if self.control.is_paused(PauseTarget::Partner, partner.as_str())) {
-                continue;
-            }
-            if !self.is_empty(&queue).await {
+        for queue in self.hub.bus_queues() {
+            if !self.hub.bus.depth(&queue).await.is_ok_and(|depth| depth.ready + depth.unsettled == 0) {
                 return false;
             }
         }
-        true
+        // Read the outbox last, because a record's deliveries enter it before the record leaves the bus.
+        let Ok(depths) = outbox::depths(&self.hub.store).await else { return false };
+        let is_paused = |queue: &Queue| matches!(queue, Queue::Deliver(partner) if self.control.is_paused(PauseTarget::Partner, partner.as_str()));
+        self.hub.queues().iter().all(|queue| is_paused(queue) || !depths.contains_key(&queue.name()))
     }
 
     /// Returns the source systems that this process polls, that are not paused, and that have an open reread request (to read
@@ -67,11 +67,6 @@ impl RunningHub {
         self.stalls.get(system).is_some_and(Stall::is_stalled)
     }
 
-    /// Returns whether a queue is empty. A queue that cannot be inspected counts as not empty.
-    async fn is_empty(&self, queue: &Queue) -> bool {
-        self.hub.bus.depth(queue).await.is_ok_and(|depth| depth.ready + depth.unsettled == 0)
-    }
-
     /// Returns the paused adapters and partners that may have pending work. Every paused adapter of this process is included,
     /// since only a poll would reveal changes. A paused partner is included if it has queued deliveries or an unfinished
     /// backfill.
@@ -87,7 +82,7 @@ impl RunningHub {
             }
             let jobs = backfill::list(&self.hub.store, Some(name.as_str())).await;
             let is_backfilled = jobs.is_ok_and(|jobs| jobs.iter().all(|job| job.state != "open"));
-            if !is_backfilled || !self.is_empty(&Queue::Deliver(partner)).await {
+            if !is_backfilled || !matches!(self.hub.outbox().depth(&Queue::Deliver(partner)).await, Ok(0)) {
                 paused.push((PauseTarget::Partner, name));
             }
         }
@@ -111,7 +106,7 @@ mod tests {
 
     use super::*;
     use crate::roles::tests::{bank, empty_config};
-    use bus::{Confirm, Message, Route};
+    use bus::{Message, Route};
     use runtime::Hub;
 
     /// `serve --once` must neither wait for a paused partner nor fail for one that has no pending work.
@@ -135,7 +130,7 @@ mod tests {
         let sql = "SELECT body ->> 'who' FROM ledger WHERE chain = 'operator' AND kind = 'decided'";
         assert_eq!(hub.store.read(sql, &[]).await.unwrap()[0].str(0), "wang", "the ledger says who stopped it");
         let message = Message { route: Route::Deliver(partner.clone()), id: "a".to_owned(), body: b"{}".as_slice().into() };
-        assert_eq!(hub.bus.publish(vec![message]).await, [Confirm::Stored]);
+        hub.outbox().publish(&[message]).await.unwrap();
         assert!(running.drained().await);
         assert_eq!(running.paused().await, left);
         running.control = ControlView::default();

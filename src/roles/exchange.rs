@@ -1,8 +1,6 @@
 //! The `exchange` role: asset verification queries to providers such as banks, publishing of settlements, and community service
 //! requests.
 
-use std::sync::Arc;
-
 use tokio::runtime::Handle;
 
 use super::RunningHub;
@@ -26,10 +24,8 @@ impl RunningHub {
             });
         }
         self.spawn_job("verification", move |hub, cancel| exchange::run_folders_and_deadlines(hub, providers.clone(), cancel));
-        self.spawn_job("settlements", |hub, cancel| {
-            publish::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel)
-        });
+        self.spawn_job("settlements", |hub, cancel| publish::run(hub.outbox(), hub.store.clone(), hub.keys.clone(), cancel));
         self.runs_community = true;
-        self.spawn_job("community", |hub, cancel| community::worker::run(Arc::clone(&hub.bus), hub.services(), cancel));
+        self.spawn_job("community", |hub, cancel| community::worker::run(hub.outbox(), hub.services(), cancel));
     }
 }

@@ -47,7 +47,7 @@ impl RunningHub {
 }
 
 /// Adapts a background loop for [`Leases::hold`].
-pub(super) fn under_lease<B, F>(
+fn under_lease<B, F>(
     hub: &Arc<Hub>,
     begin: B,
 ) -> impl FnMut(Lease) -> futures_util::future::BoxFuture<'static, ()> + Send + 'static + use<B, F>

@@ -1,33 +1,23 @@
 //! The final phase of `serve --once`. The queues drain before periodic tasks have had their first run, so a hub that only
 //! runs as a batch job must do that work here.
 
-use std::sync::atomic::Ordering;
-
 use super::{Role, RunningHub};
 use adapter::source_status;
 use control::{ControlView, PauseTarget};
 use errors::{Code, Fault};
-use ledger::outstanding;
-use model::clock;
 use retention::maintenance;
 use sources::file::FOLDER;
 
 /// A `--once` run left work that keeps failing for the next run.
 const LEFT_UNDONE: Code = Code::new(1049);
 
-/// Number of failed searches for lost deliveries after which the run ends without them.
-const MAX_FAILED_SEARCHES: u32 = 2;
-
 impl RunningHub {
-    /// Completes a `serve --once` run: waits until the hub is [drained](Self::drained), has resent lost deliveries, and has run
+    /// Completes a `serve --once` run: waits until the hub is [drained](Self::drained) and has run
     /// supervision, maintenance and retention once, as its role requires. The background loops keep running meanwhile. Returns
     /// errors for the work that it gave up on.
     pub async fn finish(&self) -> Vec<Fault> {
         let mut left = Vec::new();
         self.wait_until_drained().await;
-        if self.role.covers(Role::Router) {
-            left.extend(self.wait_for_outstanding().await);
-        }
         let hub = &self.hub;
         if let Some(engine) = &self.engine
             && let Err(error) = Box::pin(engine.drain()).await
@@ -87,39 +77,6 @@ impl RunningHub {
             self.wait_until_drained().await;
         }
     }
-
-    /// Waits until the periodic search for deliveries lost from their queues has resent them all. Returns `None` on success,
-    /// and an error if that search fails twice. It does not speed up the search, which would then wrongly treat recent
-    /// deliveries as lost.
-    async fn wait_for_outstanding(&self) -> Option<Fault> {
-        let (before, drained_at) = (self.failed_searches.load(Ordering::Relaxed), clock::millis());
-        while self.has_outstanding(drained_at).await {
-            if self.failed_searches.load(Ordering::Relaxed) >= before + MAX_FAILED_SEARCHES {
-                let fault =
-                    Fault::new(LEFT_UNDONE, "some deliveries are missing from all queues, and the search for them keeps failing");
-                return Some(fault.hint("see the earlier warnings for the cause: the next run searches again"));
-            }
-            self.wait_until_drained().await;
-        }
-        let quiet = self.unpaused();
-        if let Err(error) = outstanding::merge_rows(&self.hub.store, &quiet.iter().collect::<Vec<_>>()).await {
-            tracing::debug!(%error, "cannot compact the outstanding delivery counts");
-        }
-        None
-    }
-
-    /// Returns whether a record that the hub itself generated before `before` (Unix milliseconds) is still unrouted, or an
-    /// unpaused partner has unfinished deliveries. Also returns true if the database fails.
-    async fn has_outstanding(&self, before: i64) -> bool {
-        let Ok(false) = redelivery::has_unrouted(&self.hub.store, before).await else { return true };
-        let Ok(waiting) = outstanding::receivers(&self.hub.store).await else { return true };
-        self.unpaused().iter().any(|name| waiting.contains(name))
-    }
-
-    fn unpaused(&self) -> Vec<String> {
-        let names = self.hub.agreements.subscriptions().into_iter().map(|partner| partner.as_str().to_owned());
-        names.filter(|name| !self.control.is_paused(PauseTarget::Partner, name)).collect()
-    }
 }
 
 #[cfg(test)]
@@ -135,29 +92,17 @@ mod tests {
     use adapter::reread::stall::Stall;
     use runtime::Hub;
 
-    /// Before it succeeds, `serve --once` must search for lost deliveries, run the rules and apply retention.
+    /// Before it succeeds, `serve --once` must run the rules and apply retention.
     #[tokio::test(flavor = "multi_thread")]
     async fn single_run_completes_the_periodic_work() {
         let dir = tempfile::tempdir().unwrap();
         let config = empty_config(dir.path());
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
-        let partner = hub.agreements.subscriptions().remove(0);
         // This role runs none of the loops, so all work is done by `finish`.
         let mut running = RunningHub::start(&hub, Role::Api).await.unwrap();
         running.role = Role::All;
         running.engine = Some(Arc::new(RuleEngine::new(hub.store.clone(), hub.keys.clone(), Vec::<Rule>::new())));
-        let sent = "INSERT INTO owed (subscription, messages) VALUES ($1, 1), ('left', 1)";
-        hub.store.write(sent, &[partner.as_str().into()]).await.unwrap();
-        assert!(running.drained().await && running.has_outstanding(0).await);
-        let delivered = "INSERT INTO owed (subscription, messages) VALUES ($1, -1)";
-        hub.store.write(delivered, &[partner.as_str().into()]).await.unwrap();
-        assert!(!running.has_outstanding(0).await, "a removed partner must not be waited for");
-        hub.store.write("INSERT INTO unrouted (occurrence, place, at, sealed) VALUES ('o', 1, 1, '')", &[]).await.unwrap();
-        assert!(running.has_outstanding(2).await, "a settlement is in no queue");
-        let counted =
-            "INSERT INTO arrival (occurrence, system, bookdate, state, open, parked) VALUES ('o', 's', '', 'duplicate', 0, 0)";
-        hub.store.write(counted, &[]).await.unwrap();
         for sql in [
             "INSERT INTO push_seen (system, object, delivery, digest, at) VALUES ('toy', 'PAY', 'a', '', 1)",
             "INSERT INTO person_redirect (old_key, new_key, reason, event_id, at) VALUES ('a', 'b', '', '', 1)",
@@ -185,8 +130,6 @@ mod tests {
         for (sql, rows) in [
             ("SELECT at FROM push_seen", 0),
             ("SELECT at FROM person_redirect WHERE looked = 0", 0),
-            ("SELECT messages FROM owed", 1),
-            ("SELECT at FROM unrouted", 0),
             ("SELECT bytes FROM held WHERE what = 'store'", 1),
         ] {
             assert_eq!(hub.store.read(sql, &[]).await.unwrap().len(), rows, "{sql}");
@@ -200,10 +143,8 @@ mod tests {
         let config = empty_config(dir.path());
         std::fs::write(config.paths.partners.join("bank-icbc.toml"), bank()).unwrap();
         let hub = Hub::open(config, None).await.unwrap();
-        let partner = hub.agreements.subscriptions().remove(0);
         let mut running = RunningHub::start(&hub, Role::Api).await.unwrap();
         running.role = Role::Router;
-        hub.store.write("INSERT INTO owed (subscription, messages) VALUES ($1, 1)", &[partner.as_str().into()]).await.unwrap();
         let sql = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
                    refused, reason, asked_at, at) VALUES ('r', 'toy', 'PAY', 0, '', '', 0, 1, 'open', 'null', 0, 0, 0, 0, '', 0, 0)";
         hub.store.write(sql, &[]).await.unwrap();
@@ -213,17 +154,9 @@ mod tests {
         stall.record(Some(Instant::now()));
         assert!(!running.drained().await, "a single failure may be temporary");
         stall.record(Some(Instant::now() + Duration::from_secs(600)));
-        let failures = Arc::clone(&running.failed_searches);
-        let failing = tokio::spawn(async move {
-            loop {
-                tokio::time::sleep(Duration::from_millis(200)).await;
-                failures.fetch_add(1, Ordering::Relaxed);
-            }
-        });
         let left = tokio::time::timeout(Duration::from_secs(60), Box::pin(running.finish())).await.unwrap();
-        failing.abort();
-        assert_eq!(left.iter().map(|fault| fault.code).collect::<Vec<_>>(), [LEFT_UNDONE; 2]);
-        assert!(left[0].message.contains("missing from all queues") && left[1].message.contains("`toy`"), "{left:?}");
+        assert_eq!(left.iter().map(|fault| fault.code).collect::<Vec<_>>(), [LEFT_UNDONE]);
+        assert!(left[0].message.contains("`toy`"), "{left:?}");
         running.stop().await;
     }
 

@@ -33,7 +33,7 @@ pub(super) fn worker(
     Worker {
         lane: with_batches(hub, partner, lane_to(partner, target), "deliver"),
         subscription: SubscriptionId::new(partner.slug.as_str()),
-        bus: Arc::clone(&hub.bus),
+        outbox: hub.outbox(),
         store: hub.store.clone(),
         keys: hub.keys.clone(),
         agreements: Arc::clone(&hub.agreements),

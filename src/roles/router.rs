@@ -2,28 +2,34 @@
 
 use std::sync::Arc;
 
-use super::{RunningHub, leased::under_lease};
+use super::RunningHub;
 use api::batch_intake;
 use bus::PRIORITY;
 use dead_letters::{broker_dlq, replay};
 use identity::stewardship::notify;
-use leases::Priority;
-use router::Router;
+use leases::{Lease, Priority};
+use router::{Router, RouterPool};
 use runtime::{monitor::statistics, persons};
 use settings::BusKind;
 use targets::identity_subscribers;
 
 impl RunningHub {
-    /// Starts loading the person index, and a router task for each record partition. The tasks ask for their leases only once
+    /// Starts loading the person index, and the router workers. The process asks for the leases of partitions only once
     /// the index is loaded, so that other routers serve the partitions meanwhile. Returns when it is loaded, or after five
     /// seconds.
     async fn start_partitions(&mut self) {
         let (loaded, bulk) = (self.cancel.child_token(), self.bulk.handle.clone());
         let loaded_signal = loaded.clone();
         self.spawn_loop_on(&bulk, move |hub, cancel| persons::run(hub, loaded_signal.clone(), cancel));
+        let pool = RouterPool::new(self.hub.router_workers());
+        for index in 0..self.hub.router_workers() {
+            let pool = pool.clone();
+            self.spawn_loop_on(&bulk, move |hub, cancel| pool.run_worker(index, Arc::new(hub.router()), cancel));
+        }
         for partition in 0..self.hub.config.bus.partitions {
             let (leases, loaded, cancel) = (self.leases.clone(), loaded.clone(), self.cancel.clone());
-            let route = under_lease(&self.hub, move |hub, cancel| Arc::new(hub.router()).run(partition, cancel));
+            let pool = pool.clone();
+            let route = move |lease: Lease| pool.route(partition, lease.store, lease.cancel);
             let run = async move {
                 loaded.cancelled().await;
                 leases.hold(&format!("partition.{partition}"), Priority::Normal, cancel, route).await;
@@ -42,15 +48,15 @@ impl RunningHub {
             self.spawn_job("intake", |hub, cancel| bus::intake::run(Arc::clone(&hub.bus), cancel));
         }
         self.runs_replays = true;
-        self.spawn_job("replay", |hub, cancel| replay::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel));
+        self.spawn_job("replay", |hub, cancel| replay::run(hub.outbox(), hub.store.clone(), hub.keys.clone(), cancel));
         // Every router runs this, because only one with the newest partner files may send.
         self.spawn_loop(|hub, cancel| {
-            let (bus, store, keys) = (Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone());
-            notify::run(bus, store, keys, Box::new(move || Box::pin(identity_subscribers::partners(Arc::clone(&hub)))), cancel)
+            let (outbox, store, keys) = (hub.outbox(), hub.store.clone(), hub.keys.clone());
+            notify::run(outbox, store, keys, Box::new(move || Box::pin(identity_subscribers::partners(Arc::clone(&hub)))), cancel)
         });
         self.spawn_job("partner-batches", batch_intake::run);
         self.spawn_job("disputes", |hub, cancel| {
-            disputes::worker::run(Arc::clone(&hub.bus), hub.disputes(), Arc::clone(&hub.agreements), cancel)
+            disputes::worker::run(hub.outbox(), hub.disputes(), Arc::clone(&hub.agreements), cancel)
         });
         self.spawn_job("backfill", |hub, cancel| {
             let sender = backfill::BackfillSender {
@@ -63,8 +69,6 @@ impl RunningHub {
             };
             sender.run(cancel)
         });
-        let failures = Arc::clone(&self.failed_searches);
-        self.spawn_job("lost-deliveries", move |hub, cancel| redelivery::run(hub, Arc::clone(&failures), cancel));
         self.spawn_job("statistics", |hub, cancel| statistics::run(hub.store.clone(), cancel));
         self.spawn_job("broker-dead-letters", |hub, cancel| {
             broker_dlq::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel)

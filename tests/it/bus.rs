@@ -18,6 +18,7 @@ mod crash;
 mod cut_off;
 mod faults;
 mod network;
+mod packing;
 mod partitions;
 mod shared;
 mod tls;

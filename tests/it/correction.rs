@@ -21,8 +21,8 @@ use crate::support::{
     api_hub::ApiHub,
     events, eventually,
     hub::{Backends, HubFolder, HubPlan, total},
-    intercept::without_confirms,
     postgres::Postgres,
+    queues::with_a_failing_outbox,
 };
 
 /// A mailbox partner with the given divisions and fields. Only a dispute withdraws a record from it.
@@ -76,7 +76,7 @@ impl World {
     }
 
     async fn step(&self) -> usize {
-        worker::step(self.hub.bus.as_ref(), &self.hub.disputes(), &self.hub.agreements).await.unwrap()
+        worker::step(&self.hub.outbox(), &self.hub.disputes(), &self.hub.agreements).await.unwrap()
     }
 
     /// Publishes another version of the payment and returns its event ID.
@@ -230,8 +230,9 @@ async fn upheld_dispute_gives_every_receiver_the_corrected_value() {
         let fix = world.publish_version(3, "220172000000", json!({ "amount": "500.00" })).await;
         assert_eq!(world.mail(0, 3).await[2]["data"]["record"]["amount"], "500.00");
         world.mail(2, 3).await;
-        // The broker stores the county's withdrawal without confirming it, so it is sent again.
-        assert!(worker::step(&*without_confirms(&world.hub.bus), &world.hub.disputes(), &world.hub.agreements).await.is_err());
+        // The first attempt to send the county's withdrawal fails.
+        let (outbox, disputes) = (world.hub.outbox(), world.hub.disputes());
+        assert!(with_a_failing_outbox(&world.hub.store, worker::step(&outbox, &disputes, &world.hub.agreements)).await.is_err());
         let half = world.shown(0, id).await;
         assert_eq!((&half["state"], &half["outcome"]), (&json!("answered"), &json!("corrected")), "{half}");
         eventually(Duration::from_secs(20), "it is closed", async || {
@@ -366,7 +367,7 @@ async fn officer_dispute_closes_after_an_early_fix_and_a_waived_receiver() {
     let keys = AgreementKeys::new(world.hub.keys.derive("govern"));
     let without = Agreements::load(&folder, &keys).unwrap();
     for _ in 0..2 {
-        assert_eq!(worker::step(world.hub.bus.as_ref(), &world.hub.disputes(), &without).await.unwrap(), 0);
+        assert_eq!(worker::step(&world.hub.outbox(), &world.hub.disputes(), &without).await.unwrap(), 0);
     }
     let (_, out, _) = world.program(&["dispute", "show", &id]).await;
     assert!(out.contains("withdrawal") && out.contains("due"), "{out}");
@@ -374,7 +375,7 @@ async fn officer_dispute_closes_after_an_early_fix_and_a_waived_receiver() {
     assert_eq!(code, Some(0), "{err}");
     let (code, _, err) = world.program(&["dispute", "waive", &id, "--receiver", "county", "--reason", "left"]).await;
     assert!(code == Some(1) && err.contains("CH-7606"), "{err}");
-    assert_eq!(worker::step(world.hub.bus.as_ref(), &world.hub.disputes(), &without).await.unwrap(), 1);
+    assert_eq!(worker::step(&world.hub.outbox(), &world.hub.disputes(), &without).await.unwrap(), 1);
     assert_eq!(list::find(&world.hub.store, &id).await.unwrap().state, "closed");
     let claim = list::reveal_claim(&world.hub.disputes(), &id, "li", "audit").await.unwrap();
     assert_eq!(claim["waived_because"], json!({ "county": "left" }));

@@ -91,8 +91,7 @@ async fn queues_are_empty(hub: &HubFolder) {
             RabbitBus::connect(RabbitOptions { prefix: prefix.clone(), ..RabbitOptions::new(amqp) }).await.unwrap()
         }
     };
-    let receivers = ["stub", "bigdata-platform"].map(|name| Queue::Deliver(name.into()));
-    for queue in (0..8).map(Queue::Records).chain(receivers).chain([Queue::Dead]) {
+    for queue in Queue::records(16).chain([Queue::Dead]) {
         let depth = bus.depth(&queue).await.unwrap();
         assert_eq!(depth.ready + depth.unsettled, 0, "{}", queue.name());
     }

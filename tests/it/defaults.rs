@@ -35,7 +35,7 @@ fn init_the_package_and_the_chart_have_the_same_safe_defaults() {
     fs::write(&empty, "").unwrap();
     for (file, expected_differences) in [
         (Path::new("packaging/civilhub.toml"), &["hub.data"][..]),
-        (Path::new("charts/civilhub/files/civilhub.toml"), &["bus.partitions", "log.format"]),
+        (Path::new("charts/civilhub/files/civilhub.toml"), &["log.format"]),
         (&empty, &[]),
     ] {
         let installed = settings(file);
@@ -53,6 +53,7 @@ fn the_file_that_init_writes_works_with_rabbitmq() {
     let text = fs::read_to_string(&file).unwrap().replace("# kind = \"embedded\"", chosen);
     assert!(text.contains(chosen));
     fs::write(&file, text).unwrap();
+    assert_eq!(settings(&file)["bus.partitions"].to_string().trim_matches('"'), "16");
     let checked: program::CommandOutput = program::command(&["check"]).current_dir(dir.path()).output().unwrap().into();
     assert_eq!(checked.code, Some(0), "{}", checked.stderr);
     assert!(!checked.stderr.contains("CH-1001"), "{}", checked.stderr);

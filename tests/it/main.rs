@@ -39,6 +39,7 @@ mod loads;
 mod merge_split;
 mod operability;
 mod operations;
+mod outbox;
 mod partner_api;
 mod pipeline;
 mod privacy;

@@ -7,13 +7,11 @@ mod matters;
 mod randomized;
 mod renumbered;
 mod replayed;
-mod retried_batch;
 mod town;
 mod v1_merges;
 
 use std::sync::Arc;
 
-use bus::{Confirm, Queue, embedded::EmbeddedBus};
 use identity::index::{household, manual::DecisionContext};
 use serde_json::{Value, json};
 use settings::keys::Keys;
@@ -30,7 +28,7 @@ use crate::{
         offline_sales::sale,
     },
     store::{Db, on_both},
-    support::{eventually, intercept::intercepted},
+    support::eventually,
 };
 use town::{SourceRecord, Town};
 
@@ -41,7 +39,6 @@ on_both! {
     undo_separates_two_single_person_households
     payment_in_flight_during_a_split_follows_its_record
     merge_is_resent_to_a_receiver_that_gets_the_retired_key_later
-    split_notification_waits_for_a_nacked_merge
     record_moved_within_its_batch_is_delivered_with_the_final_key
     two_concurrent_decisions_both_succeed
     two_numbers_of_one_person_share_one_cap
@@ -258,20 +255,6 @@ async fn merge_is_resent_to_a_receiver_that_gets_the_retired_key_later(db: Db) {
     town.assert_assigned(&[(&events[0], "a/m:1")]).await;
 }
 
-/// If the split arrived before the merge, the receiver would skip the second split as a duplicate.
-async fn split_notification_waits_for_a_nacked_merge(db: Db) {
-    let town = namesakes(db).await;
-    let events = town.route(vec![payment("b", "m:1")]).await;
-    let merged = merge(&town).await;
-    town.stewardship.undo(&merged, "namesakes").await.unwrap();
-    let full = intercepted(Arc::<EmbeddedBus>::clone(&town.bus), |_, batch| async move {
-        assert_eq!(batch.len(), 1, "the split has left with the merge");
-        vec![Confirm::Nacked]
-    });
-    assert!(town.notify_on(full.as_ref()).await.is_err());
-    town.assert_assigned(&[(&events[0], "b/m:1")]).await;
-}
-
 /// The record is routed before the merge but committed too late for the split's event list. The receiver must still end up with
 /// the right person.
 #[tokio::test(flavor = "multi_thread")]
@@ -286,16 +269,18 @@ async fn merge_undone_before_notification_misassigns_no_record() {
         tx.execute("LOCK TABLE arrival IN SHARE MODE", &[]).await.unwrap();
         assert!(holds.send(tx).is_ok());
     };
-    let queue = Queue::Deliver(town::RECEIVER.into());
-    let has =
-        async |messages| eventually(town::TIMEOUT, "it is on its way", async || town.waiting(&queue).await == messages).await;
+    let blocked = "SELECT CAST(COUNT(*) AS TEXT) FROM pg_locks WHERE relation = to_regclass('arrival') AND NOT granted \
+                   AND database = (SELECT oid FROM pg_database WHERE datname = current_database())";
+    let has = async |commits: u8| {
+        eventually(town::TIMEOUT, "the commits wait", async || town.texts(blocked, &[]).await == [commits.to_string()]).await;
+    };
     let publishes = async {
         has(1).await;
         town.notify_once().await.unwrap();
     };
     let unlocks = async {
         let tx = held.await.unwrap();
-        has(3).await;
+        has(2).await;
         tx.commit().await.unwrap();
     };
     let routes = town.route_interleaved(vec![payment("b", "m:1")], hold_commits);
@@ -346,7 +331,7 @@ async fn damaged_settlement_does_not_block_publishing_the_others(db: Db) {
                 county, total, aid, personal, deductible, status, reverses, settled_on, settled_at, recon, clearing_no, body) \
                 SELECT value ->> 0, value ->> 0, '', '', 'v1', '', 0, '', '', '', '', 0, 0, 0, 0, 'SETTLED', '', '', 0, '', '', 'damaged' FROM {rows}";
     town.stewardship.store.write(more, &[db::Arg::rows((0..600).map(|number| format!("S{number}")))]).await.unwrap();
-    let publish = || settlement::processing::publish::publish_batch(town.bus.as_ref(), &town.stewardship.store, &keys);
+    let publish = || settlement::processing::publish::publish_batch(&town.router.outbox, &town.stewardship.store, &keys);
     assert_eq!(publish().await.unwrap(), 1);
     assert_eq!(publish().await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
     assert_eq!(town.texts("SELECT DISTINCT visit_no FROM settlement WHERE told = ''", &[]).await, ["v1"]);

@@ -11,6 +11,7 @@ use std::{
 use bus::{
     Bus, Message, Queue, Route, Topology,
     embedded::EmbeddedBus,
+    packing::PackingBus,
     rabbit::{RabbitBus, RabbitOptions},
 };
 use serde_json::Value;
@@ -86,24 +87,25 @@ const NUMBER: &str = "220171197001010053";
 
 fn message(id: &str) -> Message {
     let body = format!("{{\"specversion\":\"1.0\",\"id\":\"{id}\",\"data\":{{\"record\":{{\"id_no\":\"{NUMBER}\"}}}}}}");
-    Message { route: Route::Deliver("bank".into()), id: id.to_owned(), body: body.into_bytes().into() }
+    let route = Route::Records { topic: "person.220171.upsert".to_owned(), key: "one".into() };
+    Message { route, id: id.to_owned(), body: body.into_bytes().into() }
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn tap_on_the_embedded_bus_consumes_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let bus = EmbeddedBus::open(&dir.path().join("bus")).unwrap();
-    bus.declare(&Topology { partitions: 1, subscriptions: vec!["bank".into()] }).await.unwrap();
+    bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
     bus.publish(vec![message("m1"), message("m2")]).await;
     let tap = |more: &[&str]| -> Vec<Value> {
-        let done = expect(0, &[&["tap", "deliver.bank", "--data", dir.path().to_str().unwrap()], more].concat());
+        let done = expect(0, &[&["tap", "records.0", "--data", dir.path().to_str().unwrap()], more].concat());
         done.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     };
     // Tap while another process has the folder open, and again after it has closed it.
     let beside = tap(&[]);
     assert_eq!(beside.iter().map(|line| line["id"].as_str().unwrap()).collect::<Vec<_>>(), ["m1", "m2"]);
     assert_eq!(beside[0]["message"]["data"]["record"]["id_no"], NUMBER);
-    assert_eq!(bus.depth(&Queue::Deliver("bank".into())).await.unwrap().ready, 2);
+    assert_eq!(bus.depth(&Queue::Records(0)).await.unwrap().ready, 2);
     bus.close().await;
     drop(bus);
     tokio::time::sleep(std::time::Duration::from_millis(500)).await;
@@ -111,7 +113,7 @@ async fn tap_on_the_embedded_bus_consumes_nothing() {
     assert_eq!((masked.len(), masked[0]["message"]["data"]["record"]["id_no"].as_str()), (1, Some("*** (18 characters)")));
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1, "no copy is left");
     // A mistyped queue name is an error, not an empty queue.
-    for (queue, code) in [("nowhere", 1), ("deliver.bnak", 1), ("records.0", 0)] {
+    for (queue, code) in [("nowhere", 1), ("records.7", 1), ("records.priority", 0)] {
         expect(code, &["tap", queue, "--data", dir.path().to_str().unwrap()]);
     }
     // Once a database exists, an unmasked tap is written to the audit log.
@@ -120,7 +122,7 @@ async fn tap_on_the_embedded_bus_consumes_nothing() {
     store.migrate().await.unwrap();
     assert_eq!((tap(&["--masked"]).len(), tap(&[]).len()), (2, 2));
     let seen = store.read("SELECT event_id FROM ledger WHERE chain = 'console' AND kind = 'seen'", &[]).await.unwrap();
-    assert_eq!(seen.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["deliver.bank"]);
+    assert_eq!(seen.iter().map(|row| row.text(0)).collect::<Vec<_>>(), ["records.0"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,9 +130,9 @@ async fn tap_on_the_broker_copies_without_consuming() {
     let (url, prefix) = (Broker::shared().await, format!("{}.", unique("tap")));
     let mut options = RabbitOptions::new(&url);
     options.prefix.clone_from(&prefix);
-    let bus = RabbitBus::connect(options).await.unwrap();
-    bus.declare(&Topology { partitions: 2, subscriptions: vec!["bank".into()] }).await.unwrap();
-    let mut tap = command(&["tap", "deliver.bank", "--masked", "--count", "2", "--for", "20s"]);
+    let bus = PackingBus::new(RabbitBus::connect(options).await.unwrap());
+    bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
+    let mut tap = command(&["tap", "records.0", "--masked", "--count", "2", "--for", "20s"]);
     tap.env("CIVILHUB__BUS__KIND", "rabbitmq").env("CIVILHUB__BUS__URL", &url).env("CIVILHUB__BUS__PREFIX", &prefix);
     let mut tap = tap.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     // The tap must be active by the time it says so.
@@ -143,7 +145,7 @@ async fn tap_on_the_broker_copies_without_consuming() {
         String::from_utf8_lossy(&output.stdout).lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(lines.iter().map(|line| line["id"].as_str().unwrap()).collect::<Vec<_>>(), ["m1", "m2"], "{output:?}");
     assert!(!String::from_utf8_lossy(&output.stdout).contains(NUMBER));
-    let mut consumer = bus.consume(&Queue::Deliver("bank".into()), 10).await.unwrap();
+    let mut consumer = bus.consume(&Queue::Records(0), 10).await.unwrap();
     // A single call may return only the first message.
     let mut queued = Vec::new();
     for _ in 0..5 {

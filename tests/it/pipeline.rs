@@ -48,6 +48,7 @@ use model::{
     event::SubscriptionId,
     schema::SchemaRegistry,
 };
+use outbox::Outbox;
 use router::Router;
 use settings::keys::Keys;
 use sources::Source;
@@ -55,7 +56,10 @@ use tempfile::TempDir;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use crate::{store::Db, support::eventually};
+use crate::{
+    store::Db,
+    support::{eventually, queues},
+};
 
 const PARTITIONS: u16 = 2;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -112,8 +116,7 @@ impl TestPipeline {
             self.receivers.entry(name).or_default();
         }
         self.agreements = Arc::new(Agreements::load(&partners, &AgreementKeys::new([1; 32])).unwrap());
-        let subscriptions = self.agreements.subscriptions();
-        self.bus.declare(&Topology { partitions: PARTITIONS, subscriptions }).await.unwrap();
+        self.bus.declare(&Topology { partitions: PARTITIONS, subscriptions: Vec::new() }).await.unwrap();
     }
 
     /// Changes the schema to accept any string as an amount.
@@ -162,10 +165,15 @@ impl TestPipeline {
         running.await.unwrap();
     }
 
-    fn spawn_router(&self, tasks: &mut JoinSet<()>, cancel: &CancellationToken, bus: Arc<dyn Bus>) {
+    fn outbox(&self) -> Outbox {
+        Outbox::new(self.store.clone(), self.keys.clone(), PARTITIONS)
+    }
+
+    fn spawn_router(&self, tasks: &mut JoinSet<()>, cancel: &CancellationToken) {
         let index = StoreIndex::new(self.store.clone(), IdentityKeys::new([2; 32], [3; 32])).unwrap();
         let router = Arc::new(Router {
-            bus: Arc::clone(&bus),
+            bus: self.bus.clone(),
+            outbox: self.outbox(),
             store: self.store.clone(),
             registry: Arc::clone(&self.registry),
             agreements: Arc::clone(&self.agreements),
@@ -181,7 +189,7 @@ impl TestPipeline {
         for partition in 0..PARTITIONS {
             tasks.spawn(Arc::clone(&router).run(partition, cancel.clone()));
         }
-        tasks.spawn(replay::run(bus, self.store.clone(), self.keys.clone(), cancel.clone()));
+        tasks.spawn(replay::run(self.outbox(), self.store.clone(), self.keys.clone(), cancel.clone()));
     }
 
     fn worker(&self, name: &str) -> Worker {
@@ -190,7 +198,7 @@ impl TestPipeline {
         Worker {
             lane: Lane::new(subscription.clone(), target, Settings { backoff: pauses, ..Settings::default() }),
             subscription,
-            bus: Arc::<EmbeddedBus>::clone(&self.bus),
+            outbox: self.outbox(),
             store: self.store.clone(),
             keys: self.keys.clone(),
             agreements: Arc::clone(&self.agreements),
@@ -208,12 +216,7 @@ impl TestPipeline {
     }
 
     async fn waiting(&self, queues: &[Queue]) -> u64 {
-        let mut waiting = 0;
-        for queue in queues {
-            let depth = self.bus.depth(queue).await.unwrap();
-            waiting += depth.ready + depth.unsettled;
-        }
-        waiting
+        queues::waiting(self.bus.as_ref(), &self.outbox(), queues).await
     }
 
     fn records() -> Vec<Queue> {
@@ -226,13 +229,8 @@ impl TestPipeline {
 
     /// Runs the router alone until it has nothing to do.
     async fn route(&self) {
-        self.route_on(self.bus.clone()).await;
-    }
-
-    /// Like `route`, but on the given bus.
-    async fn route_on(&self, bus: Arc<dyn Bus>) {
         let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
-        self.spawn_router(&mut tasks, &cancel, bus);
+        self.spawn_router(&mut tasks, &cancel);
         eventually(TIMEOUT, "the router is done", async || self.waiting(&Self::records()).await == 0).await;
         cancel.cancel();
         tasks.join_all().await;
@@ -250,7 +248,7 @@ impl TestPipeline {
     /// Runs the router and the lanes until the queues are empty and no replay is pending.
     pub async fn settle(&self) {
         let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
-        self.spawn_router(&mut tasks, &cancel, self.bus.clone());
+        self.spawn_router(&mut tasks, &cancel);
         self.spawn_lanes(&mut tasks, &cancel);
         let underway = "SELECT COUNT(*) FROM dead WHERE state IN ('replaying', 'underway')";
         let is_replaying = async || self.store.read(underway, &[]).await.unwrap()[0].int(0) > 0;

@@ -102,7 +102,7 @@ impl World {
     async fn settle(&self) {
         let services = self.hub.services();
         while worker::pending(&self.hub.store).await.unwrap() {
-            worker::step(self.hub.bus.as_ref(), &services).await.unwrap();
+            worker::step(&self.hub.outbox(), &services).await.unwrap();
         }
     }
 

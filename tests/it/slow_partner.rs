@@ -146,8 +146,8 @@ async fn a_slow_partner_slows_only_itself() {
         }
     }
     assert!(fair, "the quick partner waits longer beside a slow one");
-    let waiting = beside.hub.bus.depth(&Queue::Deliver("slow".into())).await.unwrap();
-    assert_eq!(waiting.ready + waiting.unsettled, beside.next as u64, "the slow one's queue waits: {waiting:?}");
+    let waiting = beside.hub.outbox().depth(&Queue::Deliver("slow".into())).await.unwrap();
+    assert_eq!(waiting, beside.next as u64, "the slow one's queue waits");
     alone.running.stop().await;
     without_retry(Box::pin(recovers(beside, &slow))).await;
 }

@@ -152,7 +152,7 @@ fn imports() -> BTreeMap<String, BTreeSet<String>> {
 #[test]
 fn modules_do_not_import_each_other_in_a_cycle() {
     let imports = imports();
-    assert!(imports["router::partition"].len() > 1, "the imports are found");
+    assert!(imports["router::batch"].len() > 1, "the imports are found");
     let is_in_cycle = |module: &&String| {
         let (mut reached, mut next) = (BTreeSet::new(), vec![*module]);
         while let Some(at) = next.pop() {

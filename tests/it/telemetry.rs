@@ -157,7 +157,7 @@ async fn oldest_message_age_grows_while_nothing_consumes() {
     let messages = r#"civilhub_queue_messages{queue="deliver.telemetry-age"}"#;
     // A message waits in a receiver's queue while only the API role runs.
     let route = Route::Deliver("telemetry-age".into());
-    hub.bus.publish(vec![Message { route, id: "m1".to_owned(), body: b"{}".as_slice().into() }]).await;
+    hub.outbox().publish(&[Message { route, id: "m1".to_owned(), body: b"{}".as_slice().into() }]).await.unwrap();
     let running = RunningHub::start(&hub, Role::Api).await.unwrap();
     wait_for(&running, |text| sample(text, age) >= 2.0 && sample(text, messages) == 1.0).await;
     running.stop().await;
@@ -199,7 +199,7 @@ async fn assert_not_ready_without_its_files(running: &RunningHub, data: &Path) {
     std::fs::remove_file(data.join("hub.db-wal")).unwrap();
     // The probe relies on the results of recent writes.
     assert!(running.hub.bus.declare(&running.hub.topology()).await.is_err());
-    assert!(running.hub.store.write("DELETE FROM astray", &[]).await.is_err());
+    assert!(running.hub.store.write("DELETE FROM outbox_tap", &[]).await.is_err());
     let (status, body) = get(running, "/readyz").await;
     assert!(status == 503 && body.contains("store: CH-8001") && body.contains("bus: CH-7008"), "{body}");
 }

@@ -7,7 +7,6 @@ image:
 configuration:
   file: |
     [bus]
-    partitions = 6
     prefetch = 1024
 
     [router]

@@ -131,7 +131,7 @@ class Checked(unittest.TestCase):
         self.assertEqual(faults("minimal", without + "configuration: {file: \"[lake]\\nurl = 's3://civil/lake'\"}"), [])
 
     def test_more_routers_than_partitions(self):
-        self.assertIn("`bus.partitions` is 4", "\n".join(faults("minimal", "router: {replicas: 9}")))
+        self.assertIn("`bus.partitions` is 16", "\n".join(faults("minimal", "router: {replicas: 17}")))
 
     def test_a_variable_of_a_partner_that_no_secret_gives(self):
         text = "[transport]\\nkind = 'webhook'\\nurl = 'https://b.example/x'\\nsecret = '${P_SECRET}'\\n[query]\\nurl = '${P_QUERY_URL}'"

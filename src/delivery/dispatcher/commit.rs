@@ -1,4 +1,4 @@
-//! Commits the outcomes of deliveries to the database before their messages are acknowledged.
+//! Commits the outcomes of deliveries to the database, and removes them from the outbox in the same transaction.
 
 use serde::Serialize;
 
@@ -13,11 +13,12 @@ use dead_letters::{
     hold::KeyedDeadLetter,
     replay::{self, orphans},
 };
-use ledger::{Entry, Kind, arrival, chain::Chain, outstanding};
+use ledger::{Entry, Kind, arrival, chain::Chain};
 use model::{
     agreements::partner::Transport,
     event::{Delivery, DeliveryId, Event, RawRecord, SubscriptionId},
 };
+use outbox::Acknowledger;
 use versions::copies;
 
 /// The body of the ledger entry for a delivered or parked delivery.
@@ -38,8 +39,8 @@ struct DeliveryEntryBody<'a> {
 impl Worker {
     /// Writes the receipts, counters, dead letters and audit log entries of the finished deliveries in one transaction. After a
     /// failure it reloads `chain`, the head of the audit log's hash chain, from the database.
-    pub(super) async fn commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
-        let result = self.try_commit(chain, items).await;
+    pub(super) async fn commit(&self, chain: &mut Chain, acknowledger: &Acknowledger, items: &[Item]) -> Result<(), Error> {
+        let result = self.try_commit(chain, acknowledger, items).await;
         match result {
             Ok(()) => chain.committed(),
             Err(_) => chain.reload(&self.store).await?,
@@ -47,7 +48,7 @@ impl Worker {
         result
     }
 
-    async fn try_commit(&self, chain: &mut Chain, items: &[Item]) -> Result<(), Error> {
+    async fn try_commit(&self, chain: &mut Chain, acknowledger: &Acknowledger, items: &[Item]) -> Result<(), Error> {
         let decided =
             |item: &Item| matches!(item.state, ItemState::Delivered(_) | ItemState::Parked(_)) || item.is_completed_replay();
         if !items.iter().any(decided) {
@@ -67,11 +68,12 @@ impl Worker {
         let new = parked.into_iter().zip(&dead_letters).filter(|(_, dead_letter)| stored.ids.contains(&dead_letter.id));
         changes.extend(new.map(|(event, _)| (event, (0, 1))));
         arrival::add(&mut tx, &changes).await?;
-        outstanding::add(&mut tx, &[(self.subscription.as_str(), changes.iter().map(|_| -1).sum())]).await?;
         let mut followers = self.close_dead_letters(&mut tx, items).await?;
         followers.extend(orphans::release_orphans(&mut tx, &dead_letters).await?);
         chain.append(&mut tx, &followers).await?;
-        tx.commit().await
+        let finished = items.iter().filter(|item| !matches!(item.state, ItemState::Due));
+        let acks = acknowledger.prepare(finished.map(|item| item.received.tag));
+        acks.commit_with(tx).await
     }
 
     /// Closes the dead letters whose replay has now reached the partner, and starts replaying the dead letters that waited

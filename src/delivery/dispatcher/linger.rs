@@ -1,10 +1,6 @@
 //! [`Linger`]: how long a receiver's batch waits for more deliveries.
 
-use std::{
-    num::NonZeroU32,
-    sync::atomic::{AtomicBool, Ordering},
-    time::Duration,
-};
+use std::{num::NonZeroU32, time::Duration};
 
 use governor::{DefaultDirectRateLimiter, Quota, RateLimiter, clock::Clock};
 use tokio_util::sync::CancellationToken;
@@ -13,28 +9,22 @@ use bus::{Consumer, Error, Received, batcher::Batcher};
 
 /// Timeout for the first delivery of a batch. It also bounds how long a partner's pause goes unnoticed.
 const WAIT: Duration = Duration::from_millis(500);
-/// Maximum time for collecting a batch. It counts towards the broker's timeout for unacknowledged messages.
+/// Maximum time for collecting a batch.
 const MAX_LINGER: Duration = Duration::from_secs(1200);
-/// Maximum linger time after a batch was lost. A broker whose `consumer_timeout` is shorter than the linger time would
-/// otherwise take back every batch.
-const LINGER_AFTER_LOSS: Duration = Duration::from_secs(1);
 /// The batch size that is always worth a call. This many deliveries within one wait indicate a bulk load.
 const WORTHWHILE_BATCH: usize = 256;
 
 /// The policy for how long a batch waits for more deliveries before it is sent.
 pub struct Linger {
     first: Duration,
-    /// The rate limiter for small batches, and the longest wait that it can impose.
-    small_batches: Option<(DefaultDirectRateLimiter, Duration)>,
-    /// Whether the consumer failed while collecting the last batch. The `redelivered` flag cannot show this, because after a
-    /// crash the embedded bus sets it on thousands of new messages.
-    lost: AtomicBool,
+    /// The rate limiter for small batches.
+    small_batches: Option<DefaultDirectRateLimiter>,
 }
 
 impl Linger {
     /// Creates a policy in which every batch waits up to `time`, capped at `MAX_LINGER`, for more deliveries before it is sent.
     pub fn fixed(time: Duration) -> Self {
-        Self { first: time.min(MAX_LINGER), small_batches: None, lost: AtomicBool::new(false) }
+        Self { first: time.min(MAX_LINGER), small_batches: None }
     }
 
     /// Creates a batching policy that limits how often small batches are sent, for a receiver that stores something for every
@@ -42,12 +32,8 @@ impl Linger {
     /// `every`. That allowance refills in quiet periods. During a bulk load, a batch waits until it is full.
     pub fn rate_limited(time: Duration, quick: u32, every: Duration) -> Self {
         let quick = NonZeroU32::new(quick).unwrap_or(NonZeroU32::MIN);
-        let small = Quota::with_period(every).map(|quota| (RateLimiter::direct(quota.allow_burst(quick)), every));
+        let small = Quota::with_period(every).map(|quota| RateLimiter::direct(quota.allow_burst(quick)));
         Self { small_batches: small, ..Self::fixed(time) }
-    }
-
-    pub(super) fn longest(&self) -> Duration {
-        self.first + self.small_batches.as_ref().map_or(Duration::ZERO, |(_, every)| *every)
     }
 
     /// Collects the next batch of at most `size` messages from `consumer`, waiting for more as long as this policy allows. The
@@ -58,15 +44,9 @@ impl Linger {
         consumer: &mut dyn Consumer,
         cancel: &CancellationToken,
     ) -> Result<Vec<Received>, Error> {
-        let linger = if self.lost.load(Ordering::Relaxed) { self.first.min(LINGER_AFTER_LOSS) } else { self.first };
-        let batcher = Batcher { max: size, enough: size, wait: WAIT, linger };
-        let gathered = batcher.next(consumer, cancel).await;
-        // Keep the flag after an empty batch, because messages that the broker took back may take a while to reappear.
-        if !gathered.as_ref().is_ok_and(Vec::is_empty) {
-            self.lost.store(gathered.is_err(), Ordering::Relaxed);
-        }
-        let (mut batch, mut before) = (gathered?, 0);
-        let Some((limiter, _)) = &self.small_batches else { return Ok(batch) };
+        let batcher = Batcher { max: size, enough: size, wait: WAIT, linger: self.first };
+        let (mut batch, mut before) = (batcher.next(consumer, cancel).await?, 0);
+        let Some(limiter) = &self.small_batches else { return Ok(batch) };
         while batch.len() - before >= WORTHWHILE_BATCH {
             before = batch.len();
             batch = batcher.fill(batch, consumer, cancel).await?;
@@ -107,42 +87,7 @@ mod tests {
         }
     }
 
-    /// A consumer with one redelivered message. It fails, like a broker's consumer timeout, if asked to wait longer than the
-    /// given time.
-    struct Impatient(Option<Received>, Duration);
-
-    #[async_trait::async_trait]
-    impl Consumer for Impatient {
-        async fn next(&mut self, _: usize, wait: Duration) -> Result<Vec<Received>, Error> {
-            if let Some(message) = self.0.take() {
-                return Ok(vec![message]);
-            }
-            if wait > self.1 {
-                return Err(Error::Unreachable("timed out".to_owned()));
-            }
-            tokio::time::sleep(wait).await;
-            Ok(Vec::new())
-        }
-
-        async fn settle(&mut self, _: &[(Tag, Settle)]) -> Result<(), Error> {
-            Ok(())
-        }
-    }
-
     const SIZE: usize = 4_096;
-
-    /// Otherwise a linger time above the broker's `consumer_timeout` would lose every batch that is not full.
-    #[tokio::test]
-    async fn only_the_batch_after_a_lost_one_lingers_briefly() {
-        let (linger, cancel) = (Linger::fixed(MAX_LINGER), CancellationToken::new());
-        let message = Received { tag: Tag(0), id: String::new(), body: Vec::new().into(), redelivered: true };
-        let mut sizes = Vec::new();
-        for comes in [true, false, true, true] {
-            let mut consumer = Impatient(comes.then(|| message.clone()), LINGER_AFTER_LOSS);
-            sizes.push(linger.batch(SIZE, &mut consumer, &cancel).await.ok().map(|batch| batch.len()));
-        }
-        assert_eq!(sizes, [None, Some(0), Some(1), None]);
-    }
 
     fn two_quick(every: Duration) -> Linger {
         Linger::rate_limited(Duration::ZERO, 2, every)

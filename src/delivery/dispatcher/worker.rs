@@ -1,4 +1,5 @@
-//! The delivery loop for one receiver: consume, skip duplicates, deliver in order, commit receipts, acknowledge.
+//! The delivery loop for one receiver: consume, skip duplicates, deliver in order, and commit the receipts
+//! together with the acknowledgements.
 
 use std::{
     ops::Range,
@@ -18,7 +19,7 @@ use super::{
     linger::Linger,
     metrics,
 };
-use bus::{Bus, Consumer, Queue, Received, Settle, Tag};
+use bus::{Consumer, Queue, Received, Settle, Tag};
 use control::{ControlView, PauseTarget};
 use db::{Error, Store};
 use ledger::chain::Chain;
@@ -27,6 +28,7 @@ use model::{
     clock,
     event::{Delivery, Disposition, Outcome, SubscriptionId},
 };
+use outbox::{Acknowledger, Outbox};
 use poison::{
     BatchTriage, PoisonTracker,
     probe::ProbeCommand,
@@ -42,13 +44,10 @@ use telemetry::{
 /// The maximum delay between retries, even if `Retry-After` asks for more.
 const MAX_PAUSE: Duration = Duration::from_secs(300);
 
-/// How long a batch waits for an unavailable receiver before it is requeued. Brokers take back messages that stay
-/// unacknowledged too long (RabbitMQ after 30 minutes), which would look like a crash.
+/// How long a batch waits for an unavailable receiver before it is requeued and read again.
 const MAX_HOLD: Duration = Duration::from_secs(1500);
 /// The shorter wait before requeueing when only deliveries with suspect keys remain, so that other deliveries can proceed.
 const MAX_HOLD_SUSPECT: Duration = Duration::from_secs(10);
-/// If requeued messages have not returned after this time, another process has taken them over.
-const TAKEOVER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long to wait for the next member of a stored webhook batch before it is considered lost.
 const MEMBER_WAIT: Duration = Duration::from_secs(10);
 
@@ -56,7 +55,7 @@ const MEMBER_WAIT: Duration = Duration::from_secs(10);
 pub struct Worker {
     pub subscription: SubscriptionId,
     pub lane: Lane,
-    pub bus: Arc<dyn Bus>,
+    pub outbox: Outbox,
     pub store: Store,
     pub keys: Keys,
     /// The agreements, checked before each attempt because one may expire while a delivery waits.
@@ -69,10 +68,11 @@ pub struct Worker {
     pub control: ControlView,
 }
 
-/// A worker's state for one consumer connection, with the ledger chain for its receipts.
+/// A worker's state for one consumer, with the ledger chain for its receipts.
 struct Session<'a> {
     worker: &'a Worker,
     chain: Chain,
+    acknowledger: Acknowledger,
     cancel: &'a CancellationToken,
 }
 
@@ -84,7 +84,7 @@ impl Handler for Session<'_> {
         part: Range<usize>,
         triage: &BatchTriage<'_>,
     ) -> Result<Vec<(Tag, Settle)>, Error> {
-        self.worker.deliver(&mut self.chain, batch, part, triage, self.cancel).await
+        self.worker.deliver(&mut self.chain, &self.acknowledger, batch, part, triage, self.cancel).await
     }
 
     fn repeats(&self, _: usize, error: &Error) {
@@ -94,7 +94,7 @@ impl Handler for Session<'_> {
 }
 
 impl Worker {
-    /// Delivers the messages in the receiver's queue until cancelled, except while the receiver is paused. Recreates the bus
+    /// Delivers the messages in the receiver's queue until cancelled, except while the receiver is paused. Recreates the
     /// consumer after a failure or panic.
     pub fn run(self, cancel: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(self.run_until_cancelled(cancel))
@@ -128,36 +128,24 @@ impl Worker {
             .await
             .map_err(|error| error.to_string())?
             .packing(true);
-        let mut session = Session { worker: self, chain, cancel };
         let mut tracker =
             PoisonTracker::open(&self.store, "deliver", self.probe.as_ref()).await.map_err(|error| error.to_string())?;
-        let mut consumer = self
-            .bus
-            .consume(&Queue::Deliver(self.subscription.clone()), self.prefetch)
-            .await
-            .map_err(|error| error.to_string())?;
-        let mut idle_since = Some(Instant::now());
+        let mut consumer = self.outbox.consume(&Queue::Deliver(self.subscription.clone()), self.prefetch);
+        let mut session = Session { worker: self, chain, acknowledger: consumer.acknowledger(), cancel };
         while !cancel.is_cancelled() && !self.is_paused() {
             let mut batch =
-                self.linger.batch(self.lane.batch_size(), consumer.as_mut(), cancel).await.map_err(|error| error.to_string())?;
-            self.fetch_missing_members(&mut batch, consumer.as_mut()).await?;
-            idle_since = idle_since.filter(|_| batch.is_empty());
-            if idle_since.is_some_and(|since| since.elapsed() > TAKEOVER_TIMEOUT) {
-                metrics::reset_circuit_gauge(&self.lane);
-            }
-            let requeued =
-                work(&mut session, &mut tracker, consumer.as_mut(), &batch, cancel).await.map_err(|error| error.to_string())?;
-            if requeued && !cancel.is_cancelled() {
-                // End the session, because only closing the consumer returns its messages on every broker.
+                self.linger.batch(self.lane.batch_size(), &mut consumer, cancel).await.map_err(|error| error.to_string())?;
+            self.fetch_missing_members(&mut batch, &mut consumer).await?;
+            if work(&mut session, &mut tracker, &mut consumer, &batch, cancel).await.map_err(|error| error.to_string())? {
                 tracing::debug!(subscription = %self.subscription, "requeueing deliveries that the receiver has not accepted");
-                return Ok(());
             }
         }
+        consumer.close().await;
         Ok(())
     }
 
     /// Reads more messages from the queue into `batch`, until every stored webhook batch with a delivery in `batch` is
-    /// complete. A retry must repeat the same request, but after a restart the bus may split its deliveries differently. Gives
+    /// complete. A retry must repeat the same request, but after a restart the consumer may split its deliveries differently. Gives
     /// up at the prefetch limit, or if no message arrives within `MEMBER_WAIT`.
     async fn fetch_missing_members(&self, batch: &mut Vec<Received>, consumer: &mut dyn Consumer) -> Result<(), String> {
         while batch.len() < usize::from(self.prefetch) {
@@ -182,6 +170,7 @@ impl Worker {
     async fn deliver(
         &self,
         chain: &mut Chain,
+        acknowledger: &Acknowledger,
         batch: &[Received],
         part: Range<usize>,
         triage: &BatchTriage<'_>,
@@ -197,7 +186,7 @@ impl Worker {
             // The receiver may have been paused while this batch was collected or waited. Due deliveries are then requeued.
             let wait = if self.is_paused() { None } else { self.attempt(&mut items).await };
             let timing = SpanTiming::begin();
-            self.commit(chain, &items).await?;
+            self.commit(chain, acknowledger, &items).await?;
             self.trace_receipts(&items, timing.end());
             match wait {
                 Some(wait) if !cancel.is_cancelled() && !self.is_paused() && held_since.elapsed() < self.max_hold(&items) => {
@@ -220,7 +209,7 @@ impl Worker {
     fn max_hold(&self, items: &[Item]) -> Duration {
         let mut due = items.iter().filter(|item| matches!(item.state, ItemState::Due));
         let all_suspect = due.all(|item| self.lane.is_suspect(&item.delivery.event.partitionkey));
-        if all_suspect { MAX_HOLD_SUSPECT } else { MAX_HOLD - self.linger.longest() }
+        if all_suspect { MAX_HOLD_SUSPECT } else { MAX_HOLD }
     }
 
     /// Makes one attempt to send every item that still needs delivery, and updates each item's state. Returns the delay before

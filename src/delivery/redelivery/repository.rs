@@ -1,113 +1,9 @@
-//! The tables `astray` (search leases, and the results of searches for lost deliveries) and `partner_resend`.
+//! The table `partner_resend`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use serde_json::{Value, json};
-
-use db::{Arg, Error, Row, Store, Tx};
-use model::{
-    clock,
-    event::{DeliveryId, EventId, Occurrence},
-};
-
-/// How long a search lease keeps other processes from running the same search.
-pub(crate) const LEASE_MS: i64 = 120_000;
-
-/// Tries to take the lease `name`, which keeps other processes from running the same search for lost messages. Returns `false`
-/// if any process took it within the last `interval_ms`.
-pub(crate) async fn try_lease(store: &Store, name: &str, interval_ms: i64) -> Result<bool, Error> {
-    let sql = "INSERT INTO astray (subscription, at, sent, past, lost) VALUES ($1, $2, 0, 0, 0) \
-               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at WHERE astray.at NOT BETWEEN $3 AND $4";
-    let now = clock::millis();
-    // A lease far in the future was taken before the clock was set back.
-    Ok(store.write(sql, &[name.into(), now.into(), (now - interval_ms + 1).into(), (now + LEASE_MS).into()]).await? > 0)
-}
-
-/// What became of one receiver's missed deliveries.
-#[derive(Default)]
-pub(crate) struct SearchCounts {
-    pub sent: i64,
-    pub superseded: i64,
-    pub lost: i64,
-}
-
-/// Adds the numbers of resent, superseded and lost deliveries from one search for lost deliveries to each receiver's stored
-/// totals.
-pub(crate) async fn add_search_counts(tx: &mut Tx, counts: &BTreeMap<&str, SearchCounts>) -> Result<(), Error> {
-    let rows: Value = counts.iter().map(|(to, counts)| json!([to, counts.sent, counts.superseded, counts.lost])).collect();
-    let sql = "INSERT INTO astray (subscription, at, sent, past, lost) SELECT value ->> 0, $2, CAST(value ->> 1 AS BIGINT), \
-               CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT) FROM {rows} WHERE true \
-               ON CONFLICT (subscription) DO UPDATE SET at = excluded.at, sent = astray.sent + excluded.sent, \
-               past = astray.past + excluded.past, lost = astray.lost + excluded.lost";
-    tx.execute(sql, &[(&rows).into(), clock::millis().into()]).await.map(drop)
-}
-
-/// What the number of a [`BacklogFigure`] measures.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum FigureKind {
-    /// The outstanding deliveries of a receiver.
-    Outstanding,
-    /// The messages in a queue.
-    Queued,
-    /// The age of the oldest message in a non-empty queue when it was sampled, in milliseconds.
-    HeadAge,
-    /// The records with a delivery in flight, of all receivers.
-    OpenRecords,
-}
-
-/// One number about waiting work.
-pub(crate) struct BacklogFigure {
-    pub kind: FigureKind,
-    /// The receiver or queue.
-    pub name: String,
-    pub number: i64,
-    /// When the queue was sampled, or 0 for a figure that is not about a queue.
-    pub at: i64,
-}
-
-/// Reads each receiver's outstanding deliveries, each queue's depth and oldest message age, and the number of records with a
-/// delivery in flight. It uses one SQL statement, so that the figures are consistent.
-pub(crate) async fn backlog_figures(store: &Store) -> Result<Vec<BacklogFigure>, Error> {
-    let sql = "SELECT 'owed', subscription, CAST(SUM(messages) AS BIGINT), CAST(0 AS BIGINT) FROM owed GROUP BY subscription \
-               UNION ALL SELECT 'queue', queue, messages, at FROM queue_depth \
-               UNION ALL SELECT 'head', queue, at - COALESCE(oldest_at, 0), at FROM queue_depth WHERE messages > 0 \
-               UNION ALL SELECT 'open', '', COALESCE(CAST(SUM(records) AS BIGINT), 0), CAST(0 AS BIGINT) FROM tally WHERE what = 'open'";
-    let figure = |row: &Row| {
-        let kind = match row.str(0) {
-            "owed" => FigureKind::Outstanding,
-            "head" => FigureKind::HeadAge,
-            "open" => FigureKind::OpenRecords,
-            _ => FigureKind::Queued,
-        };
-        BacklogFigure { kind, name: row.text(1), number: row.int(2), at: row.int(3) }
-    };
-    Ok(store.read(sql, &[]).await?.iter().map(figure).collect())
-}
-
-/// Deliveries that have a receipt or a dead letter.
-pub(crate) struct SettledDeliveries(BTreeSet<(String, String)>);
-
-impl SettledDeliveries {
-    /// Returns whether `delivery` has a receipt, or its `occurrence` (one pass of an event through the hub) has a dead letter
-    /// for `receiver`.
-    pub(crate) fn contains(&self, delivery: &DeliveryId, occurrence: &Occurrence, receiver: &str) -> bool {
-        self.0.contains(&(delivery.as_str().to_owned(), String::new()))
-            || self.0.contains(&(occurrence.as_str().to_owned(), receiver.to_owned()))
-    }
-}
-
-/// Returns which of these deliveries, each given with its event id, have a receipt or were dead-lettered during delivery.
-pub(crate) async fn settled_deliveries(
-    store: &Store,
-    deliveries: &[(&DeliveryId, &EventId)],
-) -> Result<SettledDeliveries, Error> {
-    let ids: Value = deliveries.iter().map(|(delivery, event)| json!([delivery, event])).collect();
-    let sql = "SELECT delivery_id, '' FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows}) \
-               UNION ALL SELECT occurrence, subscription FROM dead WHERE event_id IN (SELECT value ->> 1 FROM {rows}) \
-               AND COALESCE(stage = 'deliver', FALSE)";
-    let rows = store.read(sql, &[(&ids).into()]).await?;
-    Ok(SettledDeliveries(rows.iter().map(|row| (row.text(0), row.text(1))).collect()))
-}
+use db::{Arg, Error, Store, Tx};
+use model::clock;
 
 /// A resend request: its ID and the ID of the original delivery.
 pub(crate) struct ResendRequest {
@@ -184,14 +80,6 @@ pub async fn delete_oldest_failed_resends(store: &Store, before: i64, batch: u64
          partner_resend WHERE state IN ('lost', 'refused') AND at < $1 ORDER BY at LIMIT 1 OFFSET {batch}), $1 - 1)"
     );
     store.write(&sql, &[before.into()]).await
-}
-
-/// Returns the receivers whose lost deliveries were last handled after `time` (Unix milliseconds), each with its all-time total
-/// of resent deliveries. Receivers with a total of zero are omitted. Returns nothing for a database that has not been migrated.
-pub async fn resent_after(store: &Store, time: i64) -> Result<Vec<(String, i64)>, Error> {
-    let sql = "SELECT subscription, sent FROM astray WHERE sent > 0 AND at > $1 ORDER BY subscription";
-    let rows = store.read_if_exists("astray", sql, &[time.into()]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 /// A partner's request to resend a delivery, as the partner API shows it.

@@ -30,7 +30,7 @@ pub async fn partners(hub: Arc<Hub>) -> Result<Vec<SubscriptionId>, Error> {
     if is_outdated(&hub.process, &process::routers(process::list(&hub.store).await?, hub.config.bus.kind)) {
         return Err(Error::Conflict("another router has newer partner files".to_owned()));
     }
-    entitled_partners(&hub).await
+    among(&hub.agreements, &hub.registry, &hub.store, &hub.keys, clock::today()).await
 }
 
 /// Returns whether a live process in `routers` has newer partner files than `this` process. If so, `this` must not announce
@@ -40,12 +40,6 @@ fn is_outdated(this: &Process, routers: &[Process]) -> bool {
     let since = |one: &Process| one.plans.get(process::RENEWED).and_then(|at| at.parse().ok()).unwrap_or(one.started_at);
     let is_newer = |other: &Process| since(other) > since(this) && other.plans.get("partners") != this.plans.get("partners");
     routers.iter().any(|other| other.is_alive() && is_newer(other))
-}
-
-/// Returns the partners that are entitled to notifications of person merges and splits. Unlike [`partners`], it does not fail
-/// when another router has newer partner files.
-pub async fn entitled_partners(hub: &Hub) -> Result<Vec<SubscriptionId>, Error> {
-    among(&hub.agreements, &hub.registry, &hub.store, &hub.keys, clock::today()).await
 }
 
 async fn among(

@@ -1,8 +1,6 @@
 //! Publishes accepted partner batches into the pipeline, for the datasets listed under `[sends]` in the partner file.
 //!
-//! Publishing is at-least-once. Event IDs are derived from the batch and the row. After a crash between publishing and the
-//! database commit, the batch is published again and the router deduplicates it. The batch is counted once, in the
-//! transaction that updates its state.
+//! The rows enter the outbox and the reconciliation counts in the transaction that marks the batch as published.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,10 +12,8 @@ use crate::{
     repository::{self, AcceptedBatch},
     wire::{self, RowFault},
 };
-use adapter::{
-    event::EventMaker,
-    publish::{publish_records, to_ordered_messages},
-};
+use adapter::event::EventMaker;
+use bus::Message;
 use db::Error;
 use errors::Fault;
 use files::json::{Limits, TOO_LARGE};
@@ -104,8 +100,8 @@ pub fn row_error_json(index: usize, fault: &Fault) -> Value {
     })
 }
 
-/// Until cancelled, publishes the rows of batches (files of records) that partners uploaded and the hub accepted, as events on
-/// the bus. Returns at once if no partner file has a `[sends]` entry.
+/// Until cancelled, publishes the rows of batches (files of records) that partners uploaded and the hub accepted, as events for
+/// the router. Returns at once if no partner file has a `[sends]` entry.
 pub fn run(hub: Arc<Hub>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(publish_until_cancelled(hub, cancel))
 }
@@ -122,7 +118,7 @@ async fn publish_until_cancelled(hub: Arc<Hub>, cancel: CancellationToken) {
     }
     let allowed = Value::Array(allowed).to_string();
     while !cancel.is_cancelled() {
-        match step(&hub, &allowed, &cancel).await {
+        match step(&hub, &allowed).await {
             Ok(true) => continue,
             Ok(false) => {}
             Err(error) => tracing::warn!(code = %error.fault().code, "cannot publish a partner batch, will retry"),
@@ -136,18 +132,18 @@ async fn publish_until_cancelled(hub: Arc<Hub>, cancel: CancellationToken) {
 ///
 /// Undecryptable uploads are skipped, and give an error if no other upload waits. If a skipped upload is published after newer
 /// ones, its rows count as stale versions.
-async fn step(hub: &Hub, allowed: &str, cancel: &CancellationToken) -> Result<bool, Error> {
+async fn step(hub: &Hub, allowed: &str) -> Result<bool, Error> {
     let (mut after, mut result) = ((0_i64, String::new()), Ok(false));
     while let Some(batch) = repository::next_accepted_batch(&hub.store, allowed, after.0, &after.1).await? {
         match db::sealed::open(&hub.keys, &batch.encrypted_body) {
-            Ok(bytes) => return publish_batch(hub, &batch, &bytes, cancel).await,
+            Ok(bytes) => return publish_batch(hub, &batch, &bytes).await.map(|()| true),
             Err(error) => (after, result) = ((batch.announced_at, batch.id), Err(error)),
         }
     }
     result
 }
 
-async fn publish_batch(hub: &Hub, batch: &AcceptedBatch, bytes: &[u8], cancel: &CancellationToken) -> Result<bool, Error> {
+async fn publish_batch(hub: &Hub, batch: &AcceptedBatch, bytes: &[u8]) -> Result<(), Error> {
     let day = clock::day_of(batch.announced_at);
     let key = hub.agreements.partner(&batch.partner).and_then(|found| found.sends.get(&batch.dataset)).map_or("", String::as_str);
     let records: Vec<Value> = bytes.split(|byte| *byte == b'\n').filter_map(|line| serde_json::from_slice(line).ok()).collect();
@@ -157,22 +153,19 @@ async fn publish_batch(hub: &Hub, batch: &AcceptedBatch, bytes: &[u8], cancel: &
         records.iter().enumerate().filter_map(|(index, record)| Some(row_error_json(index, &check_routable(record, key)?)));
     let faults: Vec<Value> = invalid.take(MAX_ERRORS_PER_FILE).collect();
     if !faults.is_empty() {
-        return reject(hub, batch, faults).await.map(|()| true);
+        return reject(hub, batch, faults).await;
     }
     let events = events(hub, batch, records, key, &day);
-    let messages = to_ordered_messages(hub.bus.as_ref(), &events);
-    if !publish_records(hub.bus.as_ref(), &hub.store, &hub.keys, messages, cancel).await? {
-        return Ok(false);
-    }
-    Box::pin(source_counts::save_in_pages(&hub.store, &hub.keys, &events, batch.announced_at)).await?;
-    let mut tx = hub.store.begin().await?;
-    // If two processes publish the batch, only the one that updates the state counts it.
+    let messages: Vec<Message> = events.iter().map(Message::record).collect();
+    let mut tx = hub.store.draft();
+    hub.outbox().push(&mut tx, &messages).await?;
+    // If two processes publish the batch, only the one that updates the state commits.
     if repository::mark_batch_published(&mut tx, &batch.id).await? {
         source_counts::add(&mut tx, &batch.partner, &day, i64::try_from(events.len()).unwrap_or_default(), 0).await?;
         tx.commit().await?;
         warn_missing_division(hub, &batch.partner, &batch.dataset, &events);
     }
-    Ok(true)
+    Ok(())
 }
 
 async fn reject(hub: &Hub, batch: &AcceptedBatch, faults: Vec<Value>) -> Result<(), Error> {

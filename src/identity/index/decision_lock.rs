@@ -5,7 +5,7 @@ use db::{Error, Tx};
 use model::clock;
 
 /// Tolerated error of a merge or split timestamp, in milliseconds, from a long transaction or another server's clock.
-pub(super) const CLOCK_SKEW_MS: i64 = 60_000;
+const CLOCK_SKEW_MS: i64 = 60_000;
 /// Tolerated backward step of the clock, in milliseconds, while merges and splits are unpublished.
 const MAX_CLOCK_STEP_BACK_MS: i64 = 2 * 86_400_000;
 

@@ -47,13 +47,6 @@ result_rows! {
         at: i64,
     }
 
-    /// A merge or split with its decision counter.
-    pub(crate) struct RevisedEvent {
-        event: IdentityEvent,
-        /// 0 for a change of format 1.
-        revision: i64,
-    }
-
     /// A merge or split with the size of its log.
     pub(crate) struct LoggedChange {
         change: Change,
@@ -102,15 +95,6 @@ result_rows! {
         person_key: String,
         /// ID of the event or decision that caused the change.
         event_id: String,
-    }
-
-    /// A merge that may have happened between two attempts to route an event.
-    pub(crate) struct InterveningMerge {
-        retired_key: String,
-        event_id: String,
-        revision: i64,
-        /// ID of the event or decision that caused the merge.
-        cause: String,
     }
 
     /// An event that is filed under a person.
@@ -172,16 +156,6 @@ input_rows! {
         current_key: &'a str,
     }
 
-    /// A mention in a redelivered event.
-    pub(crate) struct RetriedRecord<'a> {
-        person: &'a str,
-        event: &'a str,
-        /// A prefix of the source record's ID.
-        mark: &'a str,
-        /// Merges before this time are ignored.
-        since: i64,
-    }
-
     /// An entry of a merge's log.
     pub(crate) struct MergeLogEntry<'a> {
         change: &'a str,
@@ -233,16 +207,6 @@ pub(crate) async fn manual_changes_after(tx: &mut Tx, keys: &[String], at: i64) 
         "SELECT {COLUMNS} FROM identity_event e WHERE e.id IN {ABOUT} AND e.at > $2 AND {BY_HAND} ORDER BY e.at DESC, e.id"
     );
     tx.read(&sql, &[json_keys(keys), at.into()]).await.map(all)
-}
-
-/// Returns all merges and splits that involve one of these person keys, each with the revision of the person index that made
-/// it.
-pub(crate) async fn events_of_keys(store: &Store, keys: Rows) -> Result<Vec<RevisedEvent>, Error> {
-    let sql = "SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
-         WHERE person_key IN (SELECT value ->> 0 FROM {rows}) \
-         UNION SELECT id, kind, person_key, other_key, event_id, at, turn FROM identity_event \
-         WHERE other_key IN (SELECT value ->> 0 FROM {rows})";
-    store.read(sql, &[keys.into()]).await.map(all)
 }
 
 /// Returns the keys of the persons who were merged with or split from one of these person keys.
@@ -535,16 +499,6 @@ pub(crate) async fn republications(store: &Store, limit: i64) -> Result<Vec<Repu
 pub(crate) async fn mark_notes_published(tx: &mut Tx, ids: Rows) -> Result<u64, Error> {
     let sql = "UPDATE identity_late SET step = 'follow' WHERE step = 'tell' AND id IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[ids.into()]).await
-}
-
-/// Returns the person merges that moved the source records of a redelivered event to their current person. Merges before each
-/// record's `since` time are ignored.
-pub(crate) async fn intervening_merges(tx: &mut Tx, records: &[RetriedRecord<'_>]) -> Result<Vec<InterveningMerge>, Error> {
-    let sql = "SELECT r.old_key, value ->> 1, e.turn, e.event_id FROM {rows} CROSS JOIN person_redirect r CROSS JOIN identity_event e \
-         WHERE r.new_key = value ->> 0 AND e.other_key = r.old_key \
-         AND COALESCE(e.kind = 'person.merged' AND e.turn > 0 AND e.at >= CAST(value ->> 3 AS BIGINT), FALSE) \
-         AND EXISTS (SELECT 1 FROM identity_moved m WHERE m.change = e.id AND m.kind = 'record' AND substr(m.id, 1, length(value ->> 2)) = value ->> 2)";
-    tx.read(sql, &[Arg::rows(records)]).await.map(all)
 }
 
 /// For each (person key, event ID), returns which source records link that event to that person, as prefixes of the record IDs.

@@ -1,11 +1,10 @@
-//! Outbox publisher that notifies receivers when a person key they were sent is merged or split.
+//! Notifies receivers when a person key they were sent is merged or split.
 //!
-//! An outbox event becomes one delivery for each receiver that is entitled to person keys and was sent a record of the
-//! person. The delivery carries the purpose of that record. Publishing is at-least-once: IDs are derived from the event, so
-//! deliveries that are published again after a crash are recognised as duplicates.
+//! A merge or split becomes one delivery for each receiver that is entitled to person keys and was sent a record of the
+//! person. The delivery carries the purpose of that record. It enters the outbox in the transaction that marks the change as
+//! published.
 
 mod holders;
-mod resend;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -14,15 +13,10 @@ use serde_json::{Value, json};
 use time::OffsetDateTime;
 use tokio_util::sync::CancellationToken;
 
-pub use resend::lost_notifications;
-
 use super::SYSTEM;
 use crate::index::{IdentityKeys, reassign::late};
 use crate::repository::{self, IdentityEvent};
-use bus::{
-    Bus, Confirm, Message,
-    send::{self, Ordered, Rounds},
-};
+use bus::Message;
 use db::{Error, Store, Tx};
 use holders::{KeyHolders, Receivers, SentEvents, old_key};
 use ledger::{
@@ -34,20 +28,21 @@ use model::{
     clock,
     event::{ContentHash, DeliveryId, Event, EventId, PartitionKey, SubscriptionId},
 };
+use outbox::Outbox;
 use settings::keys::Keys;
 
 /// The `dataschema` of a merge or split.
 pub const SCHEMA: &str = "person-key/v1";
-/// Maximum number of outbox events read in one pass.
+/// Maximum number of merges and splits read in one pass.
 const MAX_EVENTS_PER_PASS: i64 = 1_000;
 
 /// Returns the subscriptions that are entitled to person keys.
 pub type Entitled = dyn Fn() -> db::Pending<'static, Vec<SubscriptionId>> + Send + Sync;
 
-/// Polls the outbox and notifies receivers of person merges and splits until cancelled. `entitled` returns the subscriptions
+/// Notifies receivers of person merges and splits until cancelled. `entitled` returns the subscriptions
 /// that may receive person identifiers. It is called for each pass, because another process may have newer agreements.
 pub fn run(
-    bus: Arc<dyn Bus>,
+    outbox: Outbox,
     store: Store,
     keys: Keys,
     entitled: Box<Entitled>,
@@ -60,7 +55,7 @@ pub fn run(
                     return Ok(0);
                 }
                 let subscriptions = entitled().await?;
-                publish_pending(bus.as_ref(), &store, &keys, &subscriptions).await
+                publish_pending(&outbox, &store, &keys, &subscriptions).await
             };
             match Box::pin(pass).await {
                 Ok(0) => {}
@@ -81,61 +76,50 @@ pub async fn pending(store: &Store) -> Result<bool, Error> {
     repository::has_pending_changes(store).await
 }
 
-/// Publishes the oldest person merges and splits in the outbox to those of `subscriptions` that were sent the affected person
+/// Publishes the oldest person merges and splits to those of `subscriptions` that were sent the affected person
 /// key. Returns the number of deliveries.
 ///
 /// # Errors
-/// The database or the bus failed, or another router published the events first. Events that were not marked as published are
-/// retried.
+/// The database failed, or another router published the events first.
 pub async fn publish_pending(
-    bus: &dyn Bus,
+    outbox: &Outbox,
     store: &Store,
     keys: &Keys,
     subscriptions: &[SubscriptionId],
 ) -> Result<usize, Error> {
     // A failure to reassign one person's late records must not block the notifications about all other persons.
     let reassigned = late::process_notes(store, &IdentityKeys::of(keys)).await;
-    let (outbox, redundant) = due(store).await?;
-    if outbox.is_empty() && redundant.is_empty() {
+    let (changes, redundant) = due(store).await?;
+    if changes.is_empty() && redundant.is_empty() {
         return reassigned.map(|()| 0);
     }
     let mut chain = Chain::open(store, "person-index", Arc::clone(&keys.ledger)).await?;
-    let mut holders = KeyHolders::of(store, &outbox).await?;
+    let mut holders = KeyHolders::of(store, &changes).await?;
     let mut notifications = Vec::new();
-    for event in outbox {
+    for event in changes {
         let receivers = holders.receivers_to_notify(&event, subscriptions);
         notifications.push((event, receivers));
     }
-    let batch = deliveries(bus, &notifications, &holders);
-    // A returned message means that the queue is gone and has no receiver. Any other failure is retried.
-    if !send::try_once(bus, batch, &[Confirm::Stored, Confirm::Returned]).await.is_empty() {
-        return Err(Error::Unreachable("the bus did not confirm the deliveries".to_owned()));
-    }
-    mark_published(store, &mut chain, &notifications, &redundant).await?;
+    let mut tx = store.draft();
+    outbox.push(&mut tx, &deliveries(&notifications, &holders)).await?;
+    mark_published(tx, &mut chain, &notifications, &redundant).await?;
     reassigned.map(|()| notifications.iter().map(|(_, receivers)| receivers.len()).sum())
 }
 
-/// Builds one bus message per merge or split and receiver, in publishing order.
-///
-/// A receiver's next message about a person key is sent only after the previous one is confirmed. Otherwise a broker could
-/// reject a merge and store the split that undoes it. All messages share one ordering key, because all are retried if one
-/// fails.
-fn deliveries(bus: &dyn Bus, notifications: &[(IdentityEvent, Receivers)], holders: &KeyHolders) -> Vec<Ordered> {
-    let (mut rounds, mut batch) = (Rounds::on(bus, notifications.len()), Vec::new());
+/// Builds one message per merge or split and receiver, in order.
+fn deliveries(notifications: &[(IdentityEvent, Receivers)], holders: &KeyHolders) -> Vec<Message> {
+    let mut messages = Vec::new();
     for (event, receivers) in notifications {
-        for (name, sent) in receivers {
-            let keys = [(name, &event.person_key), (name, &event.other_key)];
-            batch.push(rounds.ordered(message(event, name, sent, holders), SYSTEM, keys));
-        }
+        messages.extend(receivers.iter().map(|(name, sent)| message(event, name, sent, holders)));
     }
-    batch
+    messages
 }
 
 /// Returns the merges and splits to publish or republish next, oldest first. Also returns the IDs of queued republications that
 /// are unnecessary, because the original is published in this pass.
 async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> {
     let mut late = repository::republications(store, MAX_EVENTS_PER_PASS).await?;
-    let mut outbox = repository::unpublished_events(store, MAX_EVENTS_PER_PASS).await?;
+    let mut changes = repository::unpublished_events(store, MAX_EVENTS_PER_PASS).await?;
     if !late.is_empty() {
         // Another router may have published a merge between the two queries. Read the notes again, or its note would look
         // like another event to publish.
@@ -143,13 +127,13 @@ async fn due(store: &Store) -> Result<(Vec<IdentityEvent>, Vec<String>), Error> 
         let still: BTreeSet<&str> = still.iter().map(|row| row.event.id.as_str()).collect();
         late.retain(|row| still.contains(row.event.id.as_str()));
     }
-    let known_until = outbox.get(MAX_EVENTS_PER_PASS as usize - 1).map_or(i64::MAX, |last| last.at - 1);
-    let first: BTreeSet<&str> = outbox.iter().map(|event| event.id.as_str()).collect();
+    let known_until = changes.get(MAX_EVENTS_PER_PASS as usize - 1).map_or(i64::MAX, |last| last.at - 1);
+    let first: BTreeSet<&str> = changes.iter().map(|event| event.id.as_str()).collect();
     let (redundant, republish): (Vec<_>, Vec<_>) = late.into_iter().partition(|row| first.contains(row.change.as_str()));
     let redundant = redundant.into_iter().map(|row| row.event.id).collect();
-    outbox.extend(republish.into_iter().map(|row| row.event).filter(|event| event.at <= known_until));
-    outbox.sort_by_key(|event| event.at);
-    Ok((outbox, redundant))
+    changes.extend(republish.into_iter().map(|row| row.event).filter(|event| event.at <= known_until));
+    changes.sort_by_key(|event| event.at);
+    Ok((changes, redundant))
 }
 
 fn moment(at: i64) -> OffsetDateTime {
@@ -200,15 +184,14 @@ fn key_change_event(event: &IdentityEvent, record: Value) -> Event {
     }
 }
 
-/// Marks merges and splits as published in the outbox, and updates the reconciliation counts and the audit log, in one
-/// transaction. `redundant` lists queued republications that needed no message. Fails if another router published them first.
+/// Marks merges and splits as published, updates the reconciliation counts and the audit log, and commits `tx`.
+/// `redundant` lists queued republications that needed no message. Fails if another router published them first.
 async fn mark_published(
-    store: &Store,
+    mut tx: Tx,
     chain: &mut Chain,
     notifications: &[(IdentityEvent, Receivers)],
     redundant: &[String],
 ) -> Result<(), Error> {
-    let mut tx = store.begin().await?;
     let ids: db::Rows = notifications.iter().map(|(event, _)| &event.id).collect();
     let marked =
         repository::mark_events_published(&mut tx, ids.clone()).await? + repository::mark_notes_published(&mut tx, ids).await?;

@@ -79,6 +79,7 @@ pub async fn to_postgres(from: &Store, to: &Store) -> Result<u64, Error> {
     for table in &tables {
         moved += copy(&mut old, &mut new, table).await?;
     }
+    repository::continue_outbox_ids(&mut new).await?;
     new.commit().await?;
     Ok(moved)
 }

@@ -32,11 +32,12 @@ pub const NO_CONNECTION: Code = Code::new(8223);
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-pub(super) fn check(config: &Config, queues: &[Queue], pre: bool) -> Vec<Check> {
+pub(super) fn check(config: &Config, pre: bool) -> Vec<Check> {
     if config.bus.kind == BusKind::Embedded {
         return vec![super::embedded::check(config)];
     }
-    let (url, prefix, queues) = (config.bus.url.clone(), config.bus.prefix.clone(), queues.to_vec());
+    let (url, prefix) = (config.bus.url.clone(), config.bus.prefix.clone());
+    let queues: Vec<Queue> = Queue::records(config.bus.partitions).chain([Queue::Intake, Queue::Dead]).collect();
     let store = (!pre).then(|| config.store_url());
     let mut checks = vec![Check::new(Broker, "the broker", 40, async move {
         let (mut seen, refusing) =

@@ -16,7 +16,6 @@ use super::{
     withheld::withheld,
 };
 use adapter::spec::{self, AdapterSpec};
-use bus::Queue;
 use errors::Code;
 use model::{
     agreements::{agreement::Agreement, partner::Partner, reidentification},
@@ -51,14 +50,6 @@ pub(super) struct LoadedDefinitions {
     pub adapters: Vec<Arc<AdapterSpec>>,
     pub partners: Vec<Partner>,
     pub findings: Vec<Finding>,
-}
-
-impl LoadedDefinitions {
-    /// Returns the queues that a running hub should have.
-    pub fn queues(&self, config: &Config) -> Vec<Queue> {
-        let deliver = self.partners.iter().map(|partner| Queue::Deliver(partner.slug.as_str().into()));
-        Queue::records(config.bus.partitions).chain([Queue::Intake]).chain(deliver).chain([Queue::Dead]).collect()
-    }
 }
 
 pub(super) fn read(config: &Config, file: Option<&Path>) -> LoadedDefinitions {

@@ -18,7 +18,6 @@ mod http;
 mod ineffective_settings;
 mod keys;
 mod lake_storage;
-mod lost_deliveries;
 mod masking_forms;
 mod medical_policy;
 mod misnamed;
@@ -235,7 +234,7 @@ fn checks(config: &Config, loaded: definitions::LoadedDefinitions, pre: bool) ->
     checks.extend(http::login(config));
     checks.extend(folders::checks(config, pre));
     checks.push(lake_storage::check(config));
-    checks.extend(broker::check(config, &loaded.queues(config), pre));
+    checks.extend(broker::check(config, pre));
     checks.extend(reachability::checks(&loaded.partners));
     checks.extend(sftp::checks(&loaded.partners));
     checks.extend(medical_policy::check(config, &loaded.partners));

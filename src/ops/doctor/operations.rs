@@ -7,7 +7,7 @@ use super::{
     Category::{Partners, Sources},
     Check, Finding,
     history::query_database,
-    lost_deliveries, unserved,
+    unserved,
 };
 use adapter::{
     repository::polling,
@@ -60,7 +60,6 @@ async fn inspect(
     let incomplete = job::incomplete(&store).await;
     let mut findings = unserved::inspect(&store, &partners).await?;
     findings.extend(unserved::queries(&store, &providers).await?);
-    findings.extend(lost_deliveries::inspect(&store).await?);
     let is_read = |system: &str| adapters.iter().any(|spec| spec.slug.as_str() == system);
     // A source skipped at startup is never polled. The sources check reports why.
     for row in failed?.iter().filter(|row| !row.reason.is_empty() && is_read(&row.system) && row.reason != LEFT_OUT) {

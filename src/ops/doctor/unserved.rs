@@ -4,14 +4,14 @@
 use super::{Category::Partners, Finding};
 use db::{Error, Store};
 use errors::Code;
-use ledger::repository::receipts;
 
 /// Deliveries wait for a partner that the hub does not know.
 pub const UNSERVED: Code = Code::new(8287);
 
 pub(super) async fn inspect(store: &Store, partners: &[String]) -> Result<Vec<Finding>, Error> {
-    let waiting = receipts::outstanding_by_receiver(store).await?;
-    let findings = waiting.into_iter().filter(|(partner, _)| !partners.contains(partner)).map(|(partner, number)| {
+    let depths = outbox::depths(store).await?;
+    let waiting = depths.iter().filter_map(|(queue, number)| Some((queue.strip_prefix("deliver.")?, number)));
+    let findings = waiting.filter(|(partner, _)| partners.iter().all(|known| known != partner)).map(|(partner, number)| {
         let message = format!("{number} deliveries wait for partner `{partner}`, which has no valid partner file");
         Finding::warn(Partners, UNSERVED, message, "restore its file. To retire a partner, first set `valid_to` to a past date")
     });
@@ -37,17 +37,16 @@ pub(super) async fn queries(store: &Store, providers: &[String]) -> Result<Vec<F
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ledger::outstanding;
+    use bus::{Message, Route};
+    use outbox::Outbox;
+    use settings::keys::Keys;
 
     #[tokio::test]
     async fn reports_only_partners_with_pending_deliveries_and_no_file() {
         let dir = tempfile::tempdir().unwrap();
         let store = Store::scratch(dir.path()).await.unwrap();
-        for changes in [[("bank", 2), ("gone", 3), ("ended", 4)], [("bank", 1), ("gone", -1), ("ended", -4)]] {
-            let mut tx = store.begin().await.unwrap();
-            outstanding::add(&mut tx, &changes).await.unwrap();
-            tx.commit().await.unwrap();
-        }
+        let message = |partner: &str| Message { route: Route::Deliver(partner.into()), id: "a".to_owned(), body: "{}".into() };
+        Outbox::new(store.clone(), Keys::dry_run(), 1).publish(&["bank", "gone", "gone"].map(message)).await.unwrap();
         let findings = inspect(&store, &["bank".to_owned()]).await.unwrap();
         assert_eq!(findings.len(), 1);
         assert!(findings[0].message.starts_with("2 deliveries wait for partner `gone`"), "{}", findings[0].message);

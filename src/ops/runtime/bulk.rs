@@ -14,7 +14,7 @@ use settings::resources;
 /// default of ten seconds, fifty threads from one burst would stay alive forever.
 const IDLE: Duration = Duration::from_millis(20);
 
-/// Maximum number of worker threads of a runtime, not counting one per routed partition.
+/// Maximum number of worker threads of a runtime, not counting one per router worker.
 pub const THREADS: usize = 6;
 
 /// Returns a builder for a multi-threaded Tokio runtime with one worker thread per CPU, up to `max_threads`. Both the main
@@ -33,9 +33,9 @@ pub struct BulkRuntime {
 
 impl BulkRuntime {
     /// Starts the separate Tokio runtime for bulk work, such as mapping and validating records. Its thread limit grows by one
-    /// for each of the `partitions` that this process routes. Falls back to the current runtime if threads cannot be created.
-    pub fn start(partitions: u16) -> Self {
-        match runtime_builder(THREADS + usize::from(partitions)).thread_name("bulk").build() {
+    /// for each of this process's `router_workers`. Falls back to the current runtime if threads cannot be created.
+    pub fn start(router_workers: usize) -> Self {
+        match runtime_builder(THREADS + router_workers).thread_name("bulk").build() {
             Ok(runtime) => Self { handle: runtime.handle().clone(), runtime: Some(runtime) },
             Err(error) => {
                 tracing::warn!(%error, "cannot start the bulk runtime, so bulk work shares the main runtime's threads");

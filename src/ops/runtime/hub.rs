@@ -18,6 +18,7 @@ use bus::{
     Bus, PRIORITY, Queue, Topology,
     embedded::reopening::ReopeningBus,
     metered::{MeteredBus, SettledCounts},
+    packing::PackingBus,
     rabbit::{RabbitBus, RabbitOptions},
 };
 use db::{Store, process::Process};
@@ -110,10 +111,11 @@ impl Hub {
         let schemes =
             Box::pin(subjects::sync(&store, &keys, &definitions.agreements)).await.map_err(|error| vec![error.fault()])?;
         backfill::rekey::announce(&mut process, &schemes);
-        let topology = Topology { partitions: config.bus.partitions, subscriptions: definitions.agreements.subscriptions() };
+        let topology = Topology { partitions: config.bus.partitions, subscriptions: Vec::new() };
         let bus = Box::pin(open_bus(&config, &keys, &topology)).await.map_err(|fault| vec![fault])?;
         let bus: Arc<dyn Bus> = Arc::new(MeteredBus::new(bus, Arc::clone(&departures)));
         bus.declare(&topology).await.map_err(|error| vec![error.fault()])?;
+        upgrade::run_with_bus(context, bus.as_ref()).await.map_err(|error| vec![error.fault()])?;
         let child = child(&config, file);
         Ok(Arc::new(Self {
             recent: RecentBooks::default(),
@@ -267,7 +269,7 @@ async fn open_bus(config: &Config, keys: &Keys, topology: &Topology) -> Result<A
             // Identify the hub by the HMAC key, the only key that never changes for a database.
             bus.claim(&KeyedHash::new(&keys.hmac).hex("bus")[..16], topology).await?;
             Box::pin(bus.leave_hash_ring(topology)).await.map_err(|error| error.fault())?;
-            bus
+            Arc::new(PackingBus::new(bus))
         }
     })
 }

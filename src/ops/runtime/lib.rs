@@ -4,6 +4,7 @@
 pub mod agreement_audit;
 mod agreement_terms;
 mod archive;
+mod backlog;
 pub mod bulk;
 pub mod catalog;
 pub mod former_prefix;
@@ -26,8 +27,8 @@ pub use crate::catalog::{
     tables::lake_faults,
 };
 pub use archive::archive;
+pub use backlog::depths;
 pub use catalog::{
     AT_START, HubDefinitions, SecretsPolicy, agreement_keys, agreements, registry, select_adapters, valid_agreements,
 };
 pub use hub::{Hub, load_hub_keys, person_index};
-pub use wiring::depths;

@@ -1,8 +1,6 @@
-//! The table `hourly`, the planner's statistics, and reads that combine the tables of several crates.
+//! The tables `hourly` and `unrouted`, the planner's statistics, and reads that combine the tables of several crates.
 
-use std::collections::BTreeSet;
-
-use db::{Arg, Error, Row, Store};
+use db::{Error, Row, Store, Tx};
 
 /// SQL expressions for the current totals received and delivered. Both are sums over small tables.
 const COUNTERS: &str = "(SELECT COALESCE(CAST(SUM(records + refused) AS BIGINT), 0) FROM handed_over), \
@@ -70,21 +68,11 @@ pub(crate) async fn first_migration_time(store: &Store) -> Result<String, Error>
     Ok(rows.first().map(|row| row.text(0)).unwrap_or_default())
 }
 
-/// A delivery that a router has recorded in the ledger.
-pub(crate) struct RoutedDelivery {
-    pub id: String,
-    pub event: String,
-    pub occurrence: String,
-    pub receiver: String,
-}
-
-/// Returns the IDs of the `deliveries` that are still in flight: reconciliation counts their record as unfinished, and they
-/// have neither a delivery receipt nor a dead letter.
-pub(crate) async fn in_flight(store: &Store, deliveries: &[RoutedDelivery]) -> Result<BTreeSet<String>, Error> {
-    let sql = "SELECT value ->> 0 FROM {rows} CROSS JOIN arrival a WHERE a.occurrence = value ->> 2 AND COALESCE(a.open > a.parked, FALSE) \
-               AND NOT EXISTS (SELECT 1 FROM receipt r WHERE r.delivery_id = value ->> 0) \
-               AND NOT EXISTS (SELECT 1 FROM dead d WHERE d.event_id = value ->> 1 \
-               AND COALESCE(d.stage = 'deliver' AND d.occurrence = a.occurrence AND d.subscription = value ->> 3, FALSE))";
-    let rows = deliveries.iter().map(|one| (one.id.as_str(), one.event.as_str(), one.occurrence.as_str(), one.receiver.as_str()));
-    Ok(store.read(sql, &[Arg::rows(rows)]).await?.iter().map(|row| row.text(0)).collect())
+/// Deletes up to `limit` of the oldest messages that version 0.2 kept until a router had counted them. Returns their encrypted
+/// bodies, in order.
+pub(crate) async fn take_unrouted(tx: &mut Tx, limit: i64) -> Result<Vec<String>, Error> {
+    let sql = "DELETE FROM unrouted WHERE occurrence IN (SELECT occurrence FROM unrouted ORDER BY place LIMIT $1) RETURNING place, sealed";
+    let mut rows = tx.read(sql, &[limit.into()]).await?;
+    rows.sort_by_key(|row| row.int(0));
+    Ok(rows.iter().map(|row| row.text(1)).collect())
 }

@@ -4,14 +4,16 @@
 //! bus. A step is recorded in `upgrade_step` once it has succeeded. If several processes start together, one takes a lease on the
 //! step and the others wait, so no process works on unconverted data.
 
-mod outstanding;
+mod queues;
 
 use std::time::Duration;
 
+use bus::Bus;
 use db::{Error, Pending, Store, repository};
 use identity::index::StoreIndex;
 use model::clock;
-use settings::{Config, keys::Keys};
+use outbox::Outbox;
+use settings::{BusKind, Config, keys::Keys};
 use tokio_util::sync::CancellationToken;
 
 use crate::catalog::HubDefinitions;
@@ -27,9 +29,12 @@ const STEPS: &[Step] = &[
         name: "verification.fill_query_delivery_ids",
         run: |hub| Box::pin(verification::upgrade::fill_query_delivery_ids(hub.store, hub.keys)),
     },
-    Step { name: "ledger.count_outstanding_deliveries", run: |hub| Box::pin(outstanding::count_deliveries(hub.store)) },
     Step { name: LOG_OLD_MERGES, run: |hub| Box::pin(identity::index::upgrade::log_old_merges(hub.index)) },
     Step { name: "identity.index_zero_numbers", run: |hub| Box::pin(identity::index::upgrade::index_zero_numbers(hub.index)) },
+    Step {
+        name: "outbox.move_unrouted",
+        run: |hub| Box::pin(queues::move_unrouted(hub.store, hub.keys, hub.config.bus.partitions)),
+    },
 ];
 
 const LOG_OLD_MERGES: &str = "identity.log_old_merges";
@@ -70,6 +75,24 @@ pub fn run(context: StepContext<'_>) -> Pending<'_, ()> {
             run_once(context.store, step.name, (step.run)(context)).await?;
         }
         Ok(())
+    })
+}
+
+/// Runs the one step that needs the bus, unless it has already succeeded: moving waiting deliveries to the outbox. Nothing may
+/// be routed before, or new deliveries would overtake them.
+pub(crate) fn run_with_bus<'a>(context: StepContext<'a>, bus: &'a dyn Bus) -> Pending<'a, ()> {
+    Box::pin(async move {
+        let StepContext { config, keys, store, definitions, .. } = context;
+        let name = match config.bus.kind {
+            BusKind::Embedded => "outbox.move_embedded_deliveries",
+            BusKind::Rabbitmq => "outbox.move_rabbitmq_deliveries",
+        };
+        if repository::finished_upgrade_steps(store).await?.iter().any(|finished| finished == name) {
+            return Ok(());
+        }
+        let outbox = Outbox::new(store.clone(), keys.clone(), config.bus.partitions);
+        run_once(store, name, Box::pin(queues::move_deliveries(store, &outbox, bus, definitions.agreements.subscriptions())))
+            .await
     })
 }
 

@@ -1,17 +1,17 @@
 //! Builds the components that the hub's roles use: router, lake, services and queues.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use crate::projections::registers;
-use bus::{Depth, Queue, Topology};
-use db::process;
+use bus::{Queue, Topology};
 use dispatcher::mailbox::Mailboxes;
 use errors::Fault;
 use identity::index::StoreIndex;
 use lake::{LakeOptions, LakeTarget};
 use model::{china::keyed_hash::KeyedHash, event::Attributes};
+use outbox::Outbox;
 use router::Router;
-use settings::BusKind;
+use settings::{BusKind, resources};
 use telemetry::label::Label;
 use verification::{providers::ProviderRegistry, storage::VerificationStore};
 
@@ -68,13 +68,19 @@ impl Hub {
 
     /// The queues that must exist on the bus.
     pub fn topology(&self) -> Topology {
-        Topology { partitions: self.config.bus.partitions, subscriptions: self.agreements.subscriptions() }
+        Topology { partitions: self.config.bus.partitions, subscriptions: Vec::new() }
+    }
+
+    /// Returns the outbox, which holds the deliveries and the records that the hub itself creates.
+    pub fn outbox(&self) -> Outbox {
+        Outbox::new(self.store.clone(), self.keys.clone(), self.config.bus.partitions).counting(Arc::clone(&self.departures))
     }
 
     /// Builds the hub's router. Production and benchmarks use the same one.
     pub fn router(&self) -> Router {
         Router {
             bus: Arc::clone(&self.bus),
+            outbox: self.outbox(),
             store: self.store.clone(),
             registry: Arc::clone(&self.registry),
             agreements: Arc::clone(&self.agreements),
@@ -87,6 +93,12 @@ impl Hub {
             linger: self.config.router.linger,
             prefetch: self.config.bus.prefetch,
         }
+    }
+
+    /// Returns the number of router workers in a process: one for each CPU up to four, and at least two, so that one computes
+    /// while the other waits for the database. More would make batches smaller and need more memory.
+    pub fn router_workers(&self) -> usize {
+        resources::cores(4).max(2).min(self.config.bus.partitions.into())
     }
 
     /// Opens the hub's data lake for writing, with one table per dataset. The batch size, writer ID, storage credentials and
@@ -107,39 +119,15 @@ impl Hub {
         LakeTarget::open(&self.config.lake_url(), self.store.clone(), &schemas, options).await.map_err(|error| error.fault())
     }
 
-    /// Returns the hub's queues in the order in which a record passes them: the intake queue on RabbitMQ, the partitions, and
-    /// every receiver's delivery queue.
+    /// Returns the hub's queues in the order in which a record passes them: those of the bus, and every receiver's delivery
+    /// queue in the outbox.
     pub fn queues(&self) -> Vec<Queue> {
+        self.bus_queues().chain(self.agreements.subscriptions().into_iter().map(Queue::Deliver)).collect()
+    }
+
+    /// Returns the queues on the bus: the intake queue on RabbitMQ, and the partitions.
+    pub fn bus_queues(&self) -> impl Iterator<Item = Queue> + use<> {
         let intake = (self.config.bus.kind == BusKind::Rabbitmq).then_some(Queue::Intake);
-        intake
-            .into_iter()
-            .chain(Queue::records(self.config.bus.partitions))
-            .chain(self.agreements.subscriptions().into_iter().map(Queue::Deliver))
-            .collect()
+        intake.into_iter().chain(Queue::records(self.config.bus.partitions))
     }
-}
-
-/// Returns each queue's depth as this process sees it: ready messages, and its own unacknowledged ones.
-pub(crate) async fn own_depths(hub: &Hub) -> BTreeMap<String, Depth> {
-    let mut depths = BTreeMap::new();
-    for queue in hub.queues() {
-        if let Ok(depth) = hub.bus.depth(&queue).await {
-            depths.insert(queue.name(), depth);
-        }
-    }
-    depths
-}
-
-/// Returns the number of messages per queue, including unacknowledged ones held by other processes.
-pub async fn depths(hub: &Hub) -> BTreeMap<String, u64> {
-    let own = own_depths(hub).await;
-    let others = match hub.config.bus.kind {
-        BusKind::Embedded => Vec::new(),
-        BusKind::Rabbitmq => process::list(&hub.store).await.unwrap_or_default(),
-    };
-    let held = |queue: &str| -> u64 {
-        let others = others.iter().filter(|process| process.id != hub.process.id && process.may_hold_messages());
-        others.filter_map(|process| process.held.get(queue)).sum()
-    };
-    own.into_iter().map(|(queue, depth)| (queue.clone(), depth.ready + depth.unsettled + held(&queue))).collect()
 }

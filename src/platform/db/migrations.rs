@@ -35,10 +35,17 @@ pub(super) fn of(postgres: Option<&ServerSetup>) -> Migrator {
     Migrator::with_migrations(MIGRATIONS.iter().map(migration).collect())
 }
 
-/// Returns the names of all tables that the migrations create.
+/// Returns the names of the tables that exist after all migrations.
 pub fn tables() -> Vec<&'static str> {
-    let lines = MIGRATIONS.iter().flat_map(|migration| migration.2.lines());
-    lines.filter_map(|line| line.strip_prefix("CREATE TABLE ")?.split(' ').next()).collect()
+    let mut tables = Vec::new();
+    for line in MIGRATIONS.iter().flat_map(|migration| migration.2.lines()) {
+        match line.split([' ', ';']).take(3).collect::<Vec<_>>()[..] {
+            ["CREATE", "TABLE", name] if !tables.contains(&name) => tables.push(name),
+            ["DROP", "TABLE", name] => tables.retain(|table| *table != name),
+            _ => {}
+        }
+    }
+    tables
 }
 
 /// Returns all migration statements for `database` (`sqlite` or `postgres`), each on one line without comments. Trigger bodies

@@ -28,7 +28,14 @@ pub(super) fn merged(file: Option<&Path>) -> Result<config::Config, Vec<Fault>> 
         let layers = config::Config::builder().add_source(defaults).add_source(file_layer.clone()).add_source(environment());
         layers.build().map_err(|error| vec![config_error(&error.to_string(), file)])
     };
-    merge_over(&[DEFAULTS, &derived_defaults(&merge_over(&[])?)])
+    let explicit = merge_over(&[])?;
+    merge_over(&[DEFAULTS, &derived_defaults(&explicit), default_partitions(&explicit)])
+}
+
+/// Returns, as TOML, the default of `bus.partitions` if the bus is RabbitMQ. It is enough for any number of routers that one
+/// database can serve. The embedded bus has one process, which needs no more than its own default.
+fn default_partitions(explicit: &config::Config) -> &'static str {
+    if explicit.get_string("bus.kind").is_ok_and(|kind| kind == "rabbitmq") { "bus.partitions = 16" } else { "" }
 }
 
 /// Returns, as TOML, a default for whichever of `bus.prefetch` and `router.batch` is unset when the other is set. The prefetch

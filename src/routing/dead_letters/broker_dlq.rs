@@ -9,7 +9,7 @@ use crate::{DeadLetter, State, file};
 use bus::{Bus, Queue, Received, Settle, batcher::Batcher};
 use db::{Error, Store};
 use errors::{Code, Fault};
-use ledger::{arrival, outstanding};
+use ledger::arrival;
 use model::event::{
     Event,
     cloud_event::{attributes_of, placeholder_event},
@@ -77,8 +77,6 @@ async fn store_dead_letters(store: &Store, keys: &Keys, batch: &[Received]) -> R
     // A record that was never routed must be counted as open here. A delivery has been counted as open since its dispatch.
     let open = |dead_letter: &DeadLetter| i64::from(dead_letter.stage == "route");
     let new: Vec<&(Event, DeadLetter)> = entries.iter().filter(|(_, dead_letter)| stored.ids.contains(&dead_letter.id)).collect();
-    let ended = new.iter().filter(|(_, dead_letter)| dead_letter.stage == "deliver");
-    outstanding::add(&mut tx, &ended.map(|(_, dead_letter)| (dead_letter.subscription.as_str(), -1)).collect::<Vec<_>>()).await?;
     let changes: Vec<arrival::Change<'_>> = new.iter().map(|(event, dead_letter)| (event, (open(dead_letter), 1))).collect();
     arrival::add(&mut tx, &changes).await?;
     tx.commit().await

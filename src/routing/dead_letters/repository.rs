@@ -567,12 +567,10 @@ fn unchanged_rows(dead_letters: &[&MarkedDeadLetter]) -> Arg {
     (&dead_letters.iter().map(|marked| json!([marked.id, marked.at])).collect::<Value>()).into()
 }
 
-/// Sets dead letters that were just republished to `underway`, unless they changed since they were read. Returns the receiving
-/// partner of each delivery that was updated.
-pub(crate) async fn mark_underway(tx: &mut Tx, dead_letters: &[&MarkedDeadLetter]) -> Result<Vec<String>, Error> {
-    let sql = format!("UPDATE dead SET state = 'underway' {UNCHANGED} RETURNING dead.stage, dead.subscription");
-    let rows = tx.read(&sql, &[unchanged_rows(dead_letters)]).await?;
-    Ok(rows.iter().filter(|row| row.str(0) == "deliver").map(|row| row.text(1)).collect())
+/// Sets dead letters to `underway`, unless they changed since they were read. Returns the ids of those that were updated.
+pub(crate) async fn mark_underway(tx: &mut Tx, dead_letters: &[&MarkedDeadLetter]) -> Result<BTreeSet<String>, Error> {
+    let sql = format!("UPDATE dead SET state = 'underway' {UNCHANGED} RETURNING dead.id");
+    Ok(tx.read(&sql, &[unchanged_rows(dead_letters)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
 /// The marked dead letters whose replay is cancelled.
@@ -818,34 +816,6 @@ pub async fn parked_entitlement_counts(store: &Store, code: &str) -> Result<Vec<
                AND dataset IN ('assistance-case', 'household', 'welfare-entitlement', 'funeral-record') GROUP BY dataset ORDER BY dataset";
     let rows = store.read(sql, &[code.into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
-}
-
-/// A stage and receiver for which replayed dead letters are on the bus.
-pub struct ReplayTarget {
-    pub stage: String,
-    pub subscription: String,
-}
-
-/// Returns each distinct pair of stage and receiver that has dead letters in the state `underway`: republished for replay, but
-/// not yet processed.
-pub async fn underway_targets(store: &Store) -> Result<Vec<ReplayTarget>, Error> {
-    let sql = "SELECT DISTINCT stage, subscription FROM dead WHERE state = 'underway'";
-    let rows = store.read(sql, &[]).await?;
-    Ok(rows.iter().map(|row| ReplayTarget { stage: row.text(0), subscription: row.text(1) }).collect())
-}
-
-/// Marks the `underway` dead letters (republished but not yet processed) of `target`'s stage and receiver for replay again, and
-/// returns their number.
-pub async fn replay_underway_again(tx: &mut Tx, target: &ReplayTarget) -> Result<u64, Error> {
-    let sql = "UPDATE dead SET state = 'replaying' WHERE state = 'underway' AND stage = $1 AND subscription = $2";
-    tx.execute(sql, &[target.stage.as_str().into(), target.subscription.as_str().into()]).await
-}
-
-/// Returns the members of `ids` that are IDs of stored dead letters, in any state.
-pub async fn existing_ids(store: &Store, ids: &[&str]) -> Result<BTreeSet<String>, Error> {
-    let sql = "SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows})";
-    let rows = store.read(sql, &[Arg::rows(ids)]).await?;
-    Ok(rows.iter().map(|row| row.text(0)).collect())
 }
 
 /// The number of dead letters with one code, stage and state.

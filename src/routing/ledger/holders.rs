@@ -46,29 +46,6 @@ pub async fn of(store: &Store, objects: &[String]) -> Result<Result<BTreeMap<Str
     Ok(Ok(found))
 }
 
-/// Returns, for each (object ID of a source record, partner) pair that was sent anything, whether the last thing sent was a
-/// withdrawal, which tells the partner to delete the record. Does not read the ledger archive.
-///
-/// # Errors
-/// The database failed.
-pub async fn gone(store: &Store, objects: &[String]) -> Result<BTreeMap<(String, String), bool>, Error> {
-    let versions = objects_by_event(store, objects).await?;
-    let events: BTreeSet<String> = versions.keys().cloned().collect();
-    let lines = in_order(line::stored(store, &events, line::may_contain_received).await?);
-    let mut withdrawn = BTreeMap::new();
-    for line in lines.iter().filter(|line| line.is(Kind::Received)) {
-        let Some(object) = versions.get(&line.event_id) else { continue };
-        let body = line.body_json();
-        for to in body["to"].as_array().into_iter().flatten().filter_map(|to| to[0].as_str()) {
-            withdrawn.insert((object.clone(), to.to_owned()), false);
-        }
-        for (to, _) in body["withdrawn"].as_object().into_iter().flatten() {
-            withdrawn.insert((object.clone(), to.clone()), true);
-        }
-    }
-    Ok(withdrawn)
-}
-
 /// Returns the `delivered` ledger rows which show that partners received a withdrawal (a delete event) for the record versions
 /// in `lines`. It searches by the source record's object ID and not by person, because a withdrawal names no person and the
 /// event that caused it may name another.
@@ -120,7 +97,7 @@ fn in_order(mut lines: Vec<LedgerRow>) -> Vec<LedgerRow> {
 
 /// Returns whether the record was sent to `receiver` under a pseudonym, according to the `opaque` list in `body`, the JSON body
 /// of a `received` ledger row.
-pub fn is_opaque(body: &Value, receiver: &str) -> bool {
+fn is_opaque(body: &Value, receiver: &str) -> bool {
     body["opaque"].as_array().is_some_and(|receivers| receivers.iter().any(|slug| slug == receiver))
 }
 

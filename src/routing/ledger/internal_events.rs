@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{outstanding, repository::arrival, source_counts};
+use crate::{repository::arrival, source_counts};
 use db::{Error, Tx};
 use model::event::Event;
 
@@ -15,9 +15,9 @@ pub struct InternalEvent<'a> {
     pub persons: Vec<&'a str>,
 }
 
-/// Adds events that the hub itself sent to partners to the reconciliation totals and to each partner's count of unfinished
-/// deliveries. Events with the same occurrence ID in `events` count once. It also indexes them under the persons they name.
-/// Call it in the transaction that marks them as published.
+/// Adds events that the hub itself sent to partners to the reconciliation totals. Events with the same occurrence ID in
+/// `events` count once. It also indexes them under the persons they name. Call it in the transaction that adds them to the
+/// outbox.
 pub async fn count(tx: &mut Tx, events: &[InternalEvent<'_>]) -> Result<(), Error> {
     let unique: BTreeMap<&str, &InternalEvent<'_>> =
         events.iter().map(|internal| (internal.event.occurrence.as_str(), internal)).collect();
@@ -26,8 +26,6 @@ pub async fn count(tx: &mut Tx, events: &[InternalEvent<'_>]) -> Result<(), Erro
     }
     let counts: Vec<_> = unique.values().map(|internal| (internal.event, internal.receivers.len())).collect();
     arrival::count_internal(tx, &counts).await?;
-    let increments = unique.values().flat_map(|internal| internal.receivers.iter().map(|receiver| (*receiver, 1)));
-    outstanding::add(tx, &increments.collect::<Vec<_>>()).await?;
     let mut days: BTreeMap<(String, &str), i64> = BTreeMap::new();
     for internal in unique.values() {
         *days.entry((internal.event.system().as_str().to_owned(), internal.event.bookdate.as_str())).or_default() += 1;

@@ -13,7 +13,6 @@ pub mod holders;
 pub mod internal_events;
 pub mod line;
 pub mod objects;
-pub mod outstanding;
 mod pack_index;
 mod packed;
 pub mod page;

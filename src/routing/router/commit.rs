@@ -1,65 +1,69 @@
-//! Commits a routed batch in one short transaction: counters, deduplication state, dead letters and ledger entries.
+//! Commits a routed batch in one short transaction: deliveries, counters, deduplication state, dead letters and ledger entries.
 
 use std::collections::BTreeMap;
 
-use super::{Item, RouteOutcome, Router, ledger_entries, supervise, versions};
+use super::{Item, RouteOutcome, Router, chains::Chains, ledger_entries, supervise, versions};
 use ::versions::latest::Packer;
+use bus::Message;
 use db::{Error, Tx};
 use dead_letters::{
     DeadLetter,
     replay::{self, orphans},
 };
 use identity::index::reassign::{self, late};
-use ledger::{Entry, arrival, chain::Chain, outstanding, repository::arrival::Outcome, source_counts};
-use model::{clock, event::Event};
+use ledger::{Entry, arrival, repository::arrival::Outcome, source_counts};
+use model::event::Event;
 
-/// Commits the outcomes of a routed batch in one transaction: counters, latest versions, dead letters and ledger entries.
-/// Retries once on a conflict. `lookup` marks when the batch's persons were looked up. No message is acknowledged before this
-/// returns.
+/// Commits the outcomes of a routed batch in one transaction: deliveries, counters, latest versions, dead letters and ledger
+/// entries. Retries once on a conflict. `lookup` marks when the batch's persons were looked up. No message is acknowledged
+/// before this returns.
 pub(crate) async fn commit(
     router: &Router,
-    chain: &mut Chain,
+    chains: &mut Chains,
     packer: &mut Packer,
     items: &mut [Item],
+    deliveries: &[Message],
     lookup: late::LookupPoint,
 ) -> Result<(), Error> {
-    let mut result = try_commit(router, chain, packer, items, lookup).await;
+    let mut result = try_commit(router, chains, packer, items, deliveries, lookup).await;
     if matches!(result, Err(Error::Conflict(_))) {
-        // Another partition may have stored a version of an object that looked new. Retry as an update with the same
-        // outcomes, because the copies are already published.
+        // Another partition may have stored a version of an object that looked new. Retry as an update with the same outcomes.
         items.iter_mut().for_each(Item::treat_as_update);
-        chain.rolled_back();
-        result = try_commit(router, chain, packer, items, lookup).await;
+        chains.rolled_back();
+        result = try_commit(router, chains, packer, items, deliveries, lookup).await;
     }
     match result {
-        Ok(()) => chain.committed(),
-        Err(_) => chain.reload(&router.store).await?,
+        Ok(()) => chains.committed(),
+        Err(_) => chains.close_all(),
     }
     result
 }
 
 async fn try_commit(
     router: &Router,
-    chain: &mut Chain,
+    chains: &mut Chains,
     packer: &mut Packer,
     items: &[Item],
+    deliveries: &[Message],
     lookup: late::LookupPoint,
 ) -> Result<(), Error> {
     let decided: Vec<&Item> =
         items.iter().filter(|item| !matches!(item.outcome, RouteOutcome::Open | RouteOutcome::Seen)).collect();
-    if decided.is_empty() {
-        return Ok(());
-    }
+    let Some(first) = decided.first() else { return Ok(()) };
     let Router { store, keys, projections: registers, .. } = router;
     let dead_letters: Vec<DeadLetter> = decided.iter().filter_map(|item| dead_letter(item)).collect();
+    let mut entries: BTreeMap<u16, Vec<_>> = BTreeMap::new();
+    for item in &decided {
+        chains.of(router, item.partition).await?;
+        entries.entry(item.partition).or_default().extend(ledger_entries::entries(item));
+    }
     let mut tx = store.draft();
     orphans::lock_if_followers(&mut tx, &dead_letters).await?;
     // Hash and pack before a read of earlier versions starts the transaction. On SQLite, all other writers wait from then on.
-    let entries: Vec<_> = decided.iter().flat_map(|item| ledger_entries::entries(item)).collect();
-    chain.append(&mut tx, &entries).await?;
-    let sent: Vec<(&str, i64)> =
-        decided.iter().flat_map(|item| item.copies()).map(|copy| (copy.subscription.as_str(), 1)).collect();
-    outstanding::add(&mut tx, &sent).await?;
+    for (partition, entries) in &entries {
+        chains.of(router, *partition).await?.append(&mut tx, entries).await?;
+    }
+    router.outbox.push(&mut tx, deliveries).await?;
     // Backfilled records are already stored, and withdrawals are not versions of their object.
     let live: Vec<&Item> =
         decided.iter().copied().filter(|item| item.event.backfill.is_none() && item.withdraws.is_none()).collect();
@@ -75,12 +79,10 @@ async fn try_commit(
         projection.note(&mut tx, keys, &followed).await?;
     }
     dead_letters::file(&mut tx, keys, &dead_letters).await?;
-    // Do this late, because lanes that already have a copy wait on these rows until the transaction ends.
     count(&mut tx, &decided).await?;
     let mut followers = close_dead_letters(&mut tx, &decided).await?;
     followers.extend(orphans::release_orphans(&mut tx, &dead_letters).await?);
-    chain.append(&mut tx, &followers).await?;
-    late::note_retried(&mut tx, &redelivered_persons(&decided), lookup).await?;
+    chains.of(router, first.partition).await?.append(&mut tx, &followers).await?;
     late::note(&mut tx, decided.iter().flat_map(|item| &item.persons).map(String::as_str).collect(), lookup).await?;
     count_withdrawals(&mut tx, &decided).await?;
     tx.commit().await
@@ -141,22 +143,6 @@ async fn link_events_to_persons(tx: &mut Tx, decided: &[&Item]) -> Result<(), Er
         item.persons.iter().zip(&item.marks).map(|(person, mark)| (person.as_str(), item.event.id.as_str(), *mark))
     });
     reassign::record_mentions(tx, named.collect()).await
-}
-
-/// Returns each person mentioned by a record that the bus redelivered and that this batch sent to partners. An earlier attempt
-/// may already have sent that record to partners.
-fn redelivered_persons<'a>(decided: &[&'a Item]) -> Vec<late::RetriedMention<'a>> {
-    let mut mentions = Vec::new();
-    for item in decided.iter().filter(|item| item.redelivered && !item.copies().is_empty()) {
-        let (event, since) = (item.event.id.as_str(), clock::beginning_of(&item.event.bookdate).unwrap_or_default());
-        mentions.extend(item.persons.iter().zip(&item.marks).map(|(person, record)| late::RetriedMention {
-            person,
-            event,
-            record: *record,
-            since,
-        }));
-    }
-    mentions
 }
 
 fn dead_letter(item: &Item) -> Option<DeadLetter> {

@@ -1,15 +1,16 @@
 //! The router: validates and deduplicates records, resolves persons, applies agreements and dispatches copies. It works in
-//! batches, with one task per partition.
+//! batches, and each worker fills its batches from all the partitions that it was given.
 //!
 //! The guarantees depend on the order of the steps:
 //!
 //! 1. Commit the person keys.
-//! 2. Publish the deliveries and await their confirms.
-//! 3. Commit the deduplication state, counters and ledger in one transaction.
-//! 4. Acknowledge the messages.
+//! 2. Commit the deliveries (in the outbox), the deduplication state, the counters and the ledger in one transaction.
+//! 3. Acknowledge the messages.
 //!
 //! A crash between any two steps repeats work but not effects, because ids are deterministic and every effect is idempotent.
 
+mod batch;
+mod chains;
 pub mod check;
 mod commit;
 mod dedup;
@@ -17,7 +18,7 @@ mod dispatch;
 mod households;
 mod ledger_entries;
 mod metrics;
-mod partition;
+mod pool;
 mod previous_versions;
 mod removed_id_numbers;
 mod repository;
@@ -27,6 +28,7 @@ mod supervise;
 mod unmatched_id_alert;
 mod versions;
 mod withdraw;
+mod worker;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -46,7 +48,9 @@ use model::{
     event::{DeliveryId, Disposition, Event, SubscriptionId},
     schema::SchemaRegistry,
 };
+use outbox::Outbox;
 use poison::probe::ProbeCommand;
+pub use pool::RouterPool;
 use settings::keys::Keys;
 
 /// No agreement in force covers the record. It is parked as a dead letter.
@@ -55,8 +59,11 @@ pub const NO_AGREEMENT: Code = Code::new(5303);
 pub const BLOCKED_BY_EARLIER: Code = Code::new(5304);
 
 /// The router's dependencies and settings, shared by all its partitions.
+#[derive(Clone)]
 pub struct Router {
     pub bus: Arc<dyn Bus>,
+    /// Takes the deliveries, and holds the records that the hub itself creates.
+    pub outbox: Outbox,
     pub store: Store,
     pub registry: Arc<SchemaRegistry>,
     pub agreements: Arc<Agreements>,
@@ -73,9 +80,12 @@ pub struct Router {
 }
 
 impl Router {
-    /// Routes the records from the queue `records.<partition>` until cancelled, and recreates the consumer after a failure.
+    /// Routes the records of one partition until cancelled, with a worker of its own.
     pub fn run(self: Arc<Self>, partition: u16, cancel: CancellationToken) -> BoxFuture<'static, ()> {
-        Box::pin(partition::run(self, partition, cancel))
+        let pool = RouterPool::new(1);
+        let routing = pool.route(partition, self.store.clone(), cancel.clone());
+        let worker = pool.run_worker(0, self, cancel);
+        Box::pin(async move { tokio::join!(routing, worker).0 })
     }
 
     /// Fills the current person keys (the hub's ids for persons) into previously routed records, without changing the person
@@ -106,7 +116,6 @@ pub(crate) struct ReceiverCopy {
     pub subscription: SubscriptionId,
     pub agreement: String,
     pub purpose: String,
-    pub delivery: DeliveryId,
     /// Whether its `subject` is a pseudonym.
     pub is_opaque: bool,
 }
@@ -140,8 +149,8 @@ pub(crate) struct Item {
     /// The body with any quality remarks from the version check and case monitoring. If set, it is stored as the latest
     /// version.
     pub annotated_body: Option<Vec<u8>>,
-    /// Whether the bus redelivered the message, so that copies may already be published.
-    pub redelivered: bool,
+    /// The partition that the record came from, whose ledger chain gets its entries.
+    pub partition: u16,
     pub outcome: RouteOutcome,
     pub persons: Vec<String>,
     /// The person index's source record for each entry of `persons`.
@@ -181,7 +190,7 @@ impl Item {
             object,
             body: body.clone(),
             annotated_body: None,
-            redelivered: false,
+            partition: 0,
             outcome,
             persons,
             marks,

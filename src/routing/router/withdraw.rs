@@ -161,7 +161,7 @@ impl Holdings {
                         continue;
                     };
                     item.withdrawn.insert(slug.to_owned(), copy.delivery.clone());
-                    self.made.push(withdrawal_item(event, &copy, holder));
+                    self.made.push(Item { partition: item.partition, ..withdrawal_item(event, &copy, holder) });
                     withdrawals.push(copy);
                 }
                 (None, None) => {}
@@ -195,7 +195,7 @@ impl Holdings {
             if item.event.is_deletion() || copies.iter().all(|other| other.subscription != copy.subscription) {
                 item.withdrawn.insert(slug.to_owned(), copy.delivery.clone());
             }
-            self.made.push(Item { is_rekey: true, ..withdrawal_item(event, &copy, holder) });
+            self.made.push(Item { is_rekey: true, partition: item.partition, ..withdrawal_item(event, &copy, holder) });
             holding.holders.remove(slug);
             deletes.push(copy);
         }
@@ -275,7 +275,6 @@ fn withdrawal_item(event: Event, copy: &Outgoing, holder: &Holder) -> Item {
         subscription: copy.subscription.clone(),
         agreement: copy.agreement.clone(),
         purpose: copy.purpose.clone(),
-        delivery: copy.delivery.clone(),
         is_opaque: copy.is_opaque,
     };
     Item { withdraws: Some(holder.event.clone()), ..Item::new(event, &bytes::Bytes::new(), RouteOutcome::Dispatched(vec![to])) }

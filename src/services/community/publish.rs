@@ -1,8 +1,7 @@
-//! Publishes outbox notifications to departments and platforms, each on its own queue and under its own agreement.
+//! Publishes notifications to departments and platforms, each on its own queue and under its own agreement.
 //!
-//! [`super::outbox`] writes the outbox. This module publishes its rows in order, then updates their state, the
-//! reconciliation counts and the ledger in one transaction. Delivery is at-least-once: after a crash, a row is republished
-//! with the same delivery ID.
+//! [`super::outbox`] stores the notifications unfiltered. This module applies the agreements. It then adds the copies to the
+//! hub's outbox, in the transaction that updates their state, the reconciliation counts and the ledger.
 //!
 //! Notifications are held while a partner has no active agreement, because renewals are often late and a backfill cannot
 //! recreate them.
@@ -20,10 +19,8 @@ use super::{
     partners,
     repository::matters::{self, DuePage, Notification, PublishResult},
 };
-use bus::{
-    Bus, Confirm, Message,
-    send::{self, Ordered, Rounds},
-};
+use ::outbox::Outbox;
+use bus::Message;
 use db::Error;
 use ledger::{
     Entry, Kind,
@@ -35,8 +32,6 @@ use model::{agreements::Outgoing, clock};
 /// An outbox notification prepared for publishing.
 struct PendingNotification {
     id: String,
-    partner: String,
-    matter: String,
     person: String,
     /// The event filtered by the partner's agreement, or `None` if no agreement allows it.
     copy: Option<Outgoing>,
@@ -46,7 +41,7 @@ struct PendingNotification {
 
 /// Publishes the oldest unsent outbox notifications to departments and citizen-facing platforms, and returns how many were
 /// handled. Each is marked as sent, as held (until its partner has an active agreement again), or as void (never to be sent).
-pub(super) async fn publish_due(bus: &dyn Bus, services: &CommunityServices) -> Result<usize, Error> {
+pub(super) async fn publish_due(outbox: &Outbox, services: &CommunityServices) -> Result<usize, Error> {
     let pages = matters::due_notifications(&services.store).await?;
     if pages.is_empty() {
         return Ok(0);
@@ -58,30 +53,8 @@ pub(super) async fn publish_due(bus: &dyn Bus, services: &CommunityServices) -> 
     if due.is_empty() {
         return Err(db::sealed::decryption_error());
     }
-    let batch = deliveries(bus, &due);
-    // Messages that follow an unconfirmed message to the same partner are also resent with the same IDs, to preserve order.
-    let unconfirmed = send::try_once(bus, batch, &[Confirm::Stored]).await;
-    let unconfirmed: BTreeSet<String> = unconfirmed.into_iter().map(|one| one.message.id).collect();
-    due.retain(|one| one.copy.as_ref().is_none_or(|copy| !unconfirmed.contains(copy.delivery.as_str())));
-    if !due.is_empty() {
-        record_results(services, &due).await?;
-    }
-    if !unconfirmed.is_empty() {
-        return Err(Error::Unreachable("the message bus did not confirm all partner notifications".to_owned()));
-    }
+    record_results(outbox, services, &due).await?;
     Ok(due.len())
-}
-
-/// Builds the bus messages for outbox notifications, ordered so that a service request's next update is published only after
-/// its previous update is confirmed. A broker may reject one message and store the next.
-fn deliveries(bus: &dyn Bus, due: &[PendingNotification]) -> Vec<Ordered> {
-    let (mut rounds, mut batch) = (Rounds::on(bus, due.len()), Vec::new());
-    for one in due {
-        let Some(copy) = &one.copy else { continue };
-        let message = Message::delivery(&copy.subscription, &copy.delivery, &copy.event);
-        batch.push(rounds.ordered(message, &one.partner, [(&one.partner, &one.matter)]));
-    }
-    batch
 }
 
 /// Decrypts one page of a partner's outbox notifications, oldest first, and filters them by its agreement. A notification that
@@ -105,19 +78,12 @@ fn prepare_notification(
 ) -> Result<PendingNotification, Error> {
     let payload = serde_json::from_slice::<NotificationPayload>(&db::sealed::open(&services.keys, sealed)?);
     let Ok(payload) = payload else {
-        return Ok(PendingNotification {
-            id,
-            partner: partner.to_owned(),
-            matter: String::new(),
-            person: String::new(),
-            copy: None,
-            is_held: false,
-        });
+        return Ok(PendingNotification { id, person: String::new(), copy: None, is_held: false });
     };
     let (event, today) = (event(&id, &payload), clock::today());
     let copy = services.agreements.on_request(partner, &event, today);
     let is_held = copy.is_none() && partners::lapsed(&services.agreements, today).any(|slug| slug == partner);
-    Ok(PendingNotification { id, partner: partner.to_owned(), matter: payload.matter, person: payload.person, copy, is_held })
+    Ok(PendingNotification { id, person: payload.person, copy, is_held })
 }
 
 /// Queues again the outbox notifications that were held because their partner had no active agreement, except for partners that
@@ -132,11 +98,14 @@ pub(super) async fn release_held(services: &CommunityServices) -> Result<(), Err
 }
 
 /// Marks outbox notifications as sent, held (until the partner has an active agreement) or void (never to be sent). In the same
-/// transaction, adds the sent ones to the reconciliation counts and the ledger. Fails with a conflict if another process has
-/// already published any of them.
-async fn record_results(services: &CommunityServices, due: &[PendingNotification]) -> Result<(), Error> {
+/// transaction, adds the sent ones to the hub's outbox, the reconciliation counts and the ledger. Fails with a conflict if another
+/// process has already published any of them.
+async fn record_results(outbox: &Outbox, services: &CommunityServices, due: &[PendingNotification]) -> Result<(), Error> {
     let mut chain = Chain::open(&services.store, SYSTEM, Arc::clone(&services.keys.ledger)).await?;
-    let mut tx = services.store.begin().await?;
+    let copies = due.iter().filter_map(|one| one.copy.as_ref());
+    let messages: Vec<Message> = copies.map(|copy| Message::delivery(&copy.subscription, &copy.delivery, &copy.event)).collect();
+    let mut tx = services.store.draft();
+    outbox.push(&mut tx, &messages).await?;
     let state = |one: &PendingNotification| match one.copy {
         Some(_) => PublishResult::Sent,
         None if one.is_held => PublishResult::Held,

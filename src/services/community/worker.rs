@@ -1,10 +1,7 @@
 //! The background task for community services. It turns platform requests into matters, dispatches them to departments,
 //! publishes status updates and enforces deadlines.
 
-use std::{
-    sync::Arc,
-    time::{Duration, Instant},
-};
+use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
 use time::Date;
@@ -22,7 +19,7 @@ use super::{
     state_sync,
     unit_of_work::UnitOfWork,
 };
-use bus::Bus;
+use ::outbox::Outbox;
 use db::{Error, Store};
 use model::clock;
 
@@ -38,11 +35,11 @@ const STARTUP_LOOKBACK_MS: i64 = 7 * clock::DAY_MS;
 
 /// Runs until cancelled the background task that links platform requests to service requests, dispatches them to departments,
 /// publishes notifications and enforces deadlines.
-pub fn run(bus: Arc<dyn Bus>, services: CommunityServices, cancel: CancellationToken) -> BoxFuture<'static, ()> {
-    Box::pin(run_until_cancelled(bus, services, cancel))
+pub fn run(outbox: Outbox, services: CommunityServices, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+    Box::pin(run_until_cancelled(outbox, services, cancel))
 }
 
-async fn run_until_cancelled(bus: Arc<dyn Bus>, services: CommunityServices, cancel: CancellationToken) {
+async fn run_until_cancelled(outbox: Outbox, services: CommunityServices, cancel: CancellationToken) {
     let (mut next_tick, mut has_changes, mut dispatched_on) = (Instant::now(), false, None);
     let failed = |error: Error| {
         tracing::warn!(code = %error.fault().code, "community services pass failed, retrying");
@@ -66,7 +63,7 @@ async fn run_until_cancelled(bus: Arc<dyn Bus>, services: CommunityServices, can
         }
         released_on = today;
         // A failure here must not block the deadline checks below.
-        let mut done = step(bus.as_ref(), &services).await.unwrap_or_else(failed);
+        let mut done = step(&outbox, &services).await.unwrap_or_else(failed);
         has_changes |= done > 0;
         // Newly ingested requests may already be overdue. Check once after all pages of an initial load.
         if (has_changes && done == 0) || Instant::now() >= next_tick {
@@ -99,13 +96,13 @@ pub(super) async fn last_ran(store: &Store) -> Result<i64, Error> {
 /// the total number processed.
 ///
 /// # Errors
-/// The database or the bus failed, or another process got there first. Completed work is kept.
-pub async fn step(bus: &dyn Bus, services: &CommunityServices) -> Result<usize, Error> {
+/// The database failed, or another process got there first. Completed work is kept.
+pub async fn step(outbox: &Outbox, services: &CommunityServices) -> Result<usize, Error> {
     // Send notifications even if processing the changes failed or lost a race.
     page::combine_results([
         process_requests(services).await,
         process_cases(services).await,
-        publish::publish_due(bus, services).await,
+        publish::publish_due(outbox, services).await,
     ])
 }
 

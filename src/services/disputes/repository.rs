@@ -415,19 +415,10 @@ pub(super) async fn waivers(store: &Store, id: &str) -> Result<Vec<Waiver>, Erro
     Ok(store.read(sql, &[id.into()]).await?.iter().map(waiver).collect())
 }
 
-/// Stores the `delivery` id of the message that tells the partner `to` to delete the wrong record, before it is published.
-/// Returns `false` if the dispute `id` no longer waits for that partner, or another router has sent the message.
-pub(super) async fn record_withdrawal_attempt(store: &Store, id: &str, to: &Receiver, delivery: &str) -> Result<bool, Error> {
-    let sql = "UPDATE dispute_receiver SET delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
-    Ok(store.write(sql, &[id.into(), to.subscription.as_str().into(), delivery.into()]).await? > 0)
-}
-
-/// Stores that the message telling the partner `to` to delete the wrong record was published as `delivery`. Returns `false` if
-/// another process has already stored that.
+/// Stores that the message telling the partner `to` to delete the wrong record is sent as `delivery`. Returns `false` if it is no
+/// longer due.
 pub(super) async fn mark_withdrawal_sent(tx: &mut Tx, id: &str, to: &Receiver, delivery: &str) -> Result<bool, Error> {
-    // The withdrawal is already on the bus, even if its receiver has been waived since.
-    let sql = "UPDATE dispute_receiver SET state = CASE state WHEN 'due' THEN 'sent' ELSE state END, delivery_id = $3 \
-               WHERE dispute_id = $1 AND subscription = $2 AND state IN ('due', 'waived')";
+    let sql = "UPDATE dispute_receiver SET state = 'sent', delivery_id = $3 WHERE dispute_id = $1 AND subscription = $2 AND state = 'due'";
     Ok(tx.execute(sql, &[id.into(), to.subscription.as_str().into(), delivery.into()]).await? != 0)
 }
 

@@ -1,6 +1,5 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use async_trait::async_trait;
 use serde_json::json;
 
 use super::{
@@ -11,7 +10,6 @@ use super::{
     versions::{self, Recipient},
     *,
 };
-use bus::{Bus, Confirm, Consumer, Depth, Message, Queue, Topology};
 use db::Store;
 use model::{
     agreements::{Agreements, keys::AgreementKeys},
@@ -19,6 +17,7 @@ use model::{
     clock,
     event::{DeliveryId, Event, EventId, IdPrefix, Occurrence, SubscriptionId, cloud_event::placeholder_event, object_of},
 };
+use outbox::Outbox;
 use settings::keys::Keys;
 
 mod false_corrections;
@@ -47,6 +46,17 @@ impl Fixture {
         }
         let agreements = Agreements::load(dir.path(), &AgreementKeys::new(keys.derive("govern"))).unwrap();
         Self { disputes: DisputeStore { store, keys, officer: None }, agreements, _dir: dir }
+    }
+
+    /// Runs one pass of the worker, and returns the number of closed disputes.
+    async fn step(&self) -> usize {
+        let outbox = Outbox::new(self.disputes.store.clone(), self.disputes.keys.clone(), 1);
+        worker::step(&outbox, &self.disputes, &self.agreements).await.unwrap()
+    }
+
+    /// Returns the number of messages in the outbox.
+    async fn published(&self) -> u64 {
+        outbox::depths(&self.disputes.store).await.unwrap().values().sum()
     }
 
     /// Records a version that was routed to the partners in `to`. `copies` has the partners that got a copy, each with the name
@@ -376,54 +386,6 @@ async fn counts_workdays_until_the_deadline() {
     assert!(!list::Dispute { state: "closed".to_owned(), ..late }.is_overdue());
 }
 
-/// A fake bus that counts published messages and always returns the same confirmation.
-struct Broker(AtomicUsize, Confirm);
-
-#[async_trait]
-impl Bus for Broker {
-    async fn publish(&self, batch: Vec<Message>) -> Vec<Confirm> {
-        self.0.fetch_add(batch.len(), Ordering::SeqCst);
-        batch.iter().map(|_| self.1.clone()).collect()
-    }
-
-    async fn declare(&self, _: &Topology) -> Result<(), bus::Error> {
-        Ok(())
-    }
-
-    async fn consume(&self, _: &Queue, _: u16) -> Result<Box<dyn Consumer>, bus::Error> {
-        Err(bus::Error::Unreachable(String::new()))
-    }
-
-    async fn depth(&self, _: &Queue) -> Result<Depth, bus::Error> {
-        Err(bus::Error::Unreachable(String::new()))
-    }
-
-    async fn close(&self) {}
-}
-
-/// Otherwise the receiver would keep the wrong value, and the dispute would stay open.
-#[tokio::test]
-async fn a_lost_withdrawal_is_rebuilt_until_the_receiver_is_corrected() {
-    let world = Fixture::new().await;
-    world.route_version("e1", 1, &["p", "m"], &[("p", "张伟"), ("m", "张*")]).await;
-    let id = world.open("p").await;
-    world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
-    ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await.unwrap();
-    let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
-    worker::step(&broker, &world.disputes, &world.agreements).await.unwrap();
-    let first = list::receivers(&world.disputes.store, &id).await.unwrap().remove(0);
-    let rebuilt = withdraw::rebuild_withdrawal(&world.disputes, &world.agreements, &id, "m").await.unwrap().unwrap();
-    let copy: Event = serde_json::from_slice(&rebuilt.body).unwrap();
-    assert_eq!((rebuilt.id, copy.kind.as_str(), copy.subject.as_str()), (first.delivery_id, "person.delete", "k1"));
-    // A backfill delivers the corrected record, which has the same sequence as the withdrawal.
-    let sql = "UPDATE ledger SET body = $1 WHERE event_id = 'e2' AND kind = 'received'";
-    let body = json!({ "occurrence": "o-e2", "to": [["p", "a", "test"], ["m", "a", "test"]] });
-    world.disputes.store.write(sql, &[body.to_string().into()]).await.unwrap();
-    world.deliver("e2", "m", &copy).await;
-    assert!(withdraw::rebuild_withdrawal(&world.disputes, &world.agreements, &id, "m").await.unwrap().is_none());
-    assert_eq!(worker::step(&broker, &world.disputes, &world.agreements).await.unwrap(), 1);
-}
-
 /// It must not appear under the namesake with whom its person had been merged.
 #[tokio::test]
 async fn a_withdrawal_follows_the_wrong_record_after_a_split() {
@@ -437,7 +399,7 @@ async fn a_withdrawal_follows_the_wrong_record_after_a_split() {
     store.write("INSERT INTO person_event VALUES ('key-1', 'e1', ''), ('key-2', 'e1', 'mark')", &[]).await.unwrap();
     world.route_version("e2", 2, &["p"], &[("p", "张玮")]).await;
     ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await.unwrap();
-    worker::step(&Broker(AtomicUsize::new(0), Confirm::Stored), &world.disputes, &world.agreements).await.unwrap();
+    world.step().await;
     let filed = store.read("SELECT person_key, records FROM person_event WHERE event_id <> 'e1'", &[]).await.unwrap();
     assert_eq!(filed.iter().map(|row| (row.str(0), row.str(1))).collect::<Vec<_>>(), [("key-2", "mark")]);
 }
@@ -452,10 +414,9 @@ async fn does_not_repeat_a_withdrawal_that_the_router_sent() {
     world.disputes.store.write("DELETE FROM receipt", &[]).await.unwrap();
     world.disputes.store.write(sql, &[]).await.unwrap();
     ruling::answer(&world.disputes, &world.agreements, &id, ruling::Answer::Upheld, "desk", "").await.unwrap();
-    let broker = Broker(AtomicUsize::new(0), Confirm::Stored);
-    worker::step(&broker, &world.disputes, &world.agreements).await.unwrap();
+    world.step().await;
     let receiver = list::receivers(&world.disputes.store, &id).await.unwrap().remove(0);
-    assert_eq!((receiver.kind.as_str(), receiver.delivery_id.as_str(), broker.0.load(Ordering::SeqCst)), ("withdrawal", "d1", 0));
+    assert_eq!((receiver.kind.as_str(), receiver.delivery_id.as_str(), world.published().await), ("withdrawal", "d1", 0));
     // Both receipts expired before the answer. The dispute must still close, using the ledger.
     let sql =
         "INSERT INTO ledger VALUES ('d', $1, 3, 'delivered', $2, '', '', '', json_object('delivery', $3, 'receipt', 'r'), '')";
@@ -463,7 +424,7 @@ async fn does_not_repeat_a_withdrawal_that_the_router_sent() {
     for (seq, event, id) in [(1_i64, "e2".to_owned(), delivery("e2", "p")), (2, gone, "d1".to_owned())] {
         world.disputes.store.write(sql, &[seq.into(), event.into(), id.into()]).await.unwrap();
     }
-    assert_eq!(worker::step(&broker, &world.disputes, &world.agreements).await.unwrap(), 1);
+    assert_eq!(world.step().await, 1);
 }
 
 /// One officer upholds while another rejects. Only the first may succeed.

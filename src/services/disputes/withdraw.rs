@@ -4,14 +4,13 @@
 use serde_json::{Map, Value, json};
 
 use super::{
-    DisputeStore, NO_DISPUTE, compare,
+    DisputeStore, compare,
     repository::{self, Dispute, Receiver},
     storage::entry,
     versions::{self, Recipient, Version},
 };
-use bus::{Bus, Confirm, Message};
+use bus::Message;
 use db::Error;
-use errors::Fault;
 use identity::index::reassign::current_keys;
 use ledger::{
     Kind, arrival,
@@ -22,18 +21,19 @@ use model::{
     clock,
     event::{ContentHash, DeliveryId, Event, EventId, Occurrence, PartitionKey, SubscriptionId, cloud_event::PROVINCE},
 };
+use outbox::Outbox;
 use settings::keys::Keys;
 
 /// Publishes a dispute's pending withdrawals (deletions for partners that hold the wrong record but may not get the corrected
-/// one), then marks them as sent. After a crash in between, they are published again with the same IDs.
+/// one).
 pub(super) async fn publish_due(
-    bus: &dyn Bus,
+    outbox: &Outbox,
     disputes: &DisputeStore,
     agreements: &Agreements,
     dispute: &Dispute,
 ) -> Result<(), Error> {
     let mut due = repository::receivers(&disputes.store, &dispute.id).await?;
-    // A partner whose file was removed has no queue. Its withdrawal stays due until it is waived.
+    // A partner whose file was removed gets no deliveries. Its withdrawal stays due until it is waived.
     due.retain(|one| one.state == "due" && agreements.partner(&one.subscription).is_some());
     if due.is_empty() {
         return Ok(());
@@ -43,50 +43,15 @@ pub(super) async fn publish_due(
     let copies = versions::copies(disputes, &wrong).await?;
     for one in &due {
         // If the partner has since been sent a newer version, a deletion would remove the correct value. The exception is a
-        // withdrawal that may already be on the bus: it must be counted, and its sequence is older than that version's.
+        // withdrawal that version 0.2 may have published: it must be counted, and its sequence is older than that version's.
         if let Some(to) = newer(&versions, dispute, one).filter(|_| one.delivery_id.is_empty()) {
             repository::await_newer_delivery(&disputes.store, &dispute.id, one, &to.delivery()).await?;
             continue;
         }
         let copy = withdrawal(&disputes.keys, agreements, dispute, one, copies.get(&one.wrong_delivery));
-        let Some(delivery) = copy.deliveryid.clone() else { continue };
-        if !repository::record_withdrawal_attempt(&disputes.store, &dispute.id, one, delivery.as_str()).await? {
-            continue;
-        }
-        let message = Message::delivery(&SubscriptionId::from(one.subscription.as_str()), &delivery, &copy);
-        match bus.publish(vec![message]).await.first() {
-            Some(Confirm::Stored) => record_sent(disputes, dispute, one, &copy, &versions).await?,
-            Some(Confirm::Returned) => {}
-            _ => return Err(Error::Unreachable("the message bus did not confirm a withdrawal".to_owned())),
-        }
+        send(outbox, disputes, dispute, one, &copy, &versions).await?;
     }
     Ok(())
-}
-
-/// Rebuilds, with the same IDs, the message that tells the partner `subscription` to delete the wrong record of the dispute
-/// `id`, after it was lost with its queue. Returns `None` if the partner has since been sent a newer version.
-///
-/// # Errors
-/// The database failed, the dispute or receiver is unknown, or part of the archive or the wrong copy cannot be read.
-pub async fn rebuild_withdrawal(
-    disputes: &DisputeStore,
-    agreements: &Agreements,
-    id: &str,
-    subscription: &str,
-) -> Result<Option<Message>, Error> {
-    let found = repository::find(&disputes.store, id).await?;
-    let receivers = repository::receivers(&disputes.store, id).await?;
-    let Some((dispute, one)) = found.zip(receivers.into_iter().find(|one| one.subscription == subscription)) else {
-        return Err(Error::Incompatible(Box::new(Fault::new(NO_DISPUTE, "dispute not found"))));
-    };
-    let versions = versions::with_withdrawals(&disputes.store, &dispute.object_id, None).await?;
-    if let Some(to) = newer(&versions, &dispute, &one) {
-        repository::await_newer_delivery(&disputes.store, &dispute.id, &one, &to.delivery()).await?;
-        return Ok(None);
-    }
-    let copies = versions::copies(disputes, std::slice::from_ref(&one.wrong_delivery)).await?;
-    let copy = withdrawal(&disputes.keys, agreements, &dispute, &one, copies.get(&one.wrong_delivery));
-    Ok(copy.deliveryid.as_ref().map(|delivery| Message::delivery(&SubscriptionId::from(subscription), delivery, &copy)))
 }
 
 /// Returns the latest delivery to the partner `to` of the record version that corrected the dispute or of a later version, or
@@ -112,7 +77,7 @@ fn withdrawal(keys: &Keys, agreements: &Agreements, dispute: &Dispute, to: &Rece
     let delivery = DeliveryId::derive(&occurrence, &receiver);
     let mut record = key(agreements, &dispute.dataset, to, wrong);
     agreements.carry_over(&to.subscription, &mut record, &to.wrong_delivery, delivery.as_str());
-    // Use the time of the answer, so that a rebuilt withdrawal is byte-identical.
+    // Use the time of the answer, so that every attempt gives the same withdrawal.
     let at = clock::second_of(dispute.answered_at);
     // Only this key orders the withdrawal after a wrong version that is still queued, and before the corrected record, which
     // has the same sequence.
@@ -158,16 +123,17 @@ fn key(agreements: &Agreements, dataset: &str, to: &Receiver, wrong: Option<&Eve
     Value::Object(key_fields.map(|(name, value)| (name.clone(), value.clone())).collect::<Map<_, _>>())
 }
 
-/// Marks as sent the deletion `copy` that was published to the partner `to`, and adds it to the reconciliation counts and the
-/// ledger, in one transaction.
-async fn record_sent(
+/// Adds the deletion `copy` for the partner `to` to the outbox, the reconciliation counts and the ledger, and marks it as sent, in
+/// one transaction.
+async fn send(
+    outbox: &Outbox,
     disputes: &DisputeStore,
     dispute: &Dispute,
     to: &Receiver,
     copy: &Event,
     versions: &[Version],
 ) -> Result<(), Error> {
-    let delivery = copy.deliveryid.as_ref().map(DeliveryId::as_str).unwrap_or_default();
+    let Some(delivery) = &copy.deliveryid else { return Ok(()) };
     let persons = versions
         .iter()
         .find(|version| version.event_id == to.wrong_event)
@@ -175,12 +141,13 @@ async fn record_sent(
         .unwrap_or_default();
     let persons = current_keys::filed_under(&disputes.store, &to.wrong_event, &persons).await?;
     let mut tx = disputes.store.begin().await?;
-    if !repository::mark_withdrawal_sent(&mut tx, &dispute.id, to, delivery).await?
+    if !repository::mark_withdrawal_sent(&mut tx, &dispute.id, to, delivery.as_str()).await?
         || arrival::is_counted(&mut tx, copy.occurrence.as_str()).await?
     {
-        // Another process has already counted it.
+        // It was waived meanwhile, or another process has sent it.
         return Ok(());
     }
+    outbox.push(&mut tx, &[Message::delivery(&to.subscription.as_str().into(), delivery, copy)]).await?;
     let day = copy.bookdate.as_str();
     let persons_named = persons.iter().map(AsRef::as_ref).collect();
     internal_events::count(&mut tx, &[InternalEvent { event: copy, receivers: vec![&to.subscription], persons: persons_named }])

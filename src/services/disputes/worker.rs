@@ -16,15 +16,15 @@ use super::{
     versions::{self, Recipient},
     withdraw,
 };
-use bus::Bus;
 use db::Error;
 use ledger::Kind;
 use model::agreements::Agreements;
+use outbox::Outbox;
 
 /// Once a second until cancelled, queues new disputes, detects corrected records, collects partners' receipts and closes
 /// finished disputes.
 pub fn run(
-    bus: Arc<dyn Bus>,
+    outbox: Outbox,
     disputes: DisputeStore,
     agreements: Arc<Agreements>,
     cancel: CancellationToken,
@@ -32,7 +32,7 @@ pub fn run(
     Box::pin(async move {
         let mut backoff = ReceiptBackoff::default();
         while !cancel.is_cancelled() {
-            if let Err(error) = pass(bus.as_ref(), &disputes, &agreements, &mut backoff).await {
+            if let Err(error) = pass(&outbox, &disputes, &agreements, &mut backoff).await {
                 tracing::warn!(code = %error.fault().code, "dispute pass failed, retrying");
             }
             disputes.store.wait_for_work(repository::OPEN_DISPUTES, "", &cancel).await;
@@ -44,15 +44,15 @@ pub fn run(
 /// finished ones. Returns the number closed.
 ///
 /// # Errors
-/// For at least one dispute, the database or the bus failed or another process got there first. Completed work is kept.
-pub async fn step(bus: &dyn Bus, disputes: &DisputeStore, agreements: &Agreements) -> Result<usize, Error> {
-    pass(bus, disputes, agreements, &mut ReceiptBackoff::default()).await
+/// For at least one dispute, the database failed or another process got there first. Completed work is kept.
+pub async fn step(outbox: &Outbox, disputes: &DisputeStore, agreements: &Agreements) -> Result<usize, Error> {
+    pass(outbox, disputes, agreements, &mut ReceiptBackoff::default()).await
 }
 
 /// Runs one pass over the open disputes like [`step`], but skips those that await receipts and were checked recently. Returns
 /// the number closed.
 async fn pass(
-    bus: &dyn Bus,
+    outbox: &Outbox,
     disputes: &DisputeStore,
     agreements: &Agreements,
     backoff: &mut ReceiptBackoff,
@@ -69,7 +69,7 @@ async fn pass(
     let ready = repository::at_stage(&disputes.store, Stage::ReadyToClose).await?;
     let due = backoff.due(repository::at_stage(&disputes.store, Stage::AwaitsReceipts).await?, Instant::now());
     for dispute in ready.into_iter().chain(due) {
-        match finish(bus, disputes, agreements, &dispute).await {
+        match finish(outbox, disputes, agreements, &dispute).await {
             Ok(done) => closed += usize::from(done),
             Err(error) => failed = Some(error),
         }
@@ -95,9 +95,9 @@ async fn check_newer_version(disputes: &DisputeStore, agreements: &Agreements, d
     }
 }
 
-async fn finish(bus: &dyn Bus, disputes: &DisputeStore, agreements: &Agreements, dispute: &Dispute) -> Result<bool, Error> {
+async fn finish(outbox: &Outbox, disputes: &DisputeStore, agreements: &Agreements, dispute: &Dispute) -> Result<bool, Error> {
     if dispute.outcome == "corrected" {
-        withdraw::publish_due(bus, disputes, agreements, dispute).await?;
+        withdraw::publish_due(outbox, disputes, agreements, dispute).await?;
         record_receipts(disputes, dispute).await?;
     }
     close(disputes, dispute).await

@@ -187,11 +187,6 @@ async fn a_hub_restores_lost_bindings(broker: &Broker, province: &Arc<Province>)
     let channel = connection.create_channel().await.unwrap();
     let named = |what: &str| format!("{prefix}{what}");
 
-    for subscription in ["stub", "bigdata-platform"] {
-        let queue = named(&format!("deliver.{subscription}"));
-        channel.queue_unbind(queue.into(), named("deliver").into(), subscription.into(), FieldTable::default()).await.unwrap();
-        fixture.flows(&format!("deliver.{subscription} was unbound")).await;
-    }
     channel
         .queue_unbind(named("records.0").into(), named("deliver").into(), "records.0".into(), FieldTable::default())
         .await

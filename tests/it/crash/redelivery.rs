@@ -1,8 +1,7 @@
-//! When the bus loses messages, pending deliveries are recovered from the database.
+//! Waiting deliveries are in the database, so losing the bus loses none of them.
 
 use std::{collections::BTreeSet, fs, time::Duration};
 
-use lapin::{Connection, ConnectionProperties, options::QueuePurgeOptions};
 use serde_json::Value;
 
 use super::{Province, Stub, assert_clean_exit, assert_exactly_once, drain, hub, province::name};
@@ -12,25 +11,10 @@ use crate::support::{
     signal,
 };
 
-/// The hub resends a delivery once it has been missing from the queues for forty seconds.
-const REDELIVERY_TIMEOUT: Duration = Duration::from_secs(150);
-
-/// Destroys the messages that are queued for the stub.
-async fn lose(hub: &HubFolder) {
-    match hub.backends() {
-        Backends::Embedded => fs::remove_dir_all(hub.data().join("bus")).unwrap(),
-        Backends::Servers { amqp, prefix, .. } => {
-            let connection = Connection::connect(amqp, ConnectionProperties::default()).await.unwrap();
-            let channel = connection.create_channel().await.unwrap();
-            let purged = channel.queue_purge(format!("{prefix}deliver.stub").into(), QueuePurgeOptions::default()).await.unwrap();
-            assert!(purged > 0);
-        }
-    }
-}
-
-async fn lost_deliveries_are_resent(backends: Backends) {
+#[tokio::test(flavor = "multi_thread")]
+async fn losing_the_embedded_bus_folder_loses_no_delivery() {
     let (province, stub) = (Province::write(60).await, Stub::start().await);
-    let hub = hub(&province, "hub", backends, &stub, 0);
+    let hub = hub(&province, "hub", Backends::Embedded, &stub, 0);
     stub.set_unavailable(true);
     let mut child = hub.start(&["serve", "all"]);
     let files: Vec<_> = province.files("fund-payment", "PAY").into_iter().take(6).collect();
@@ -44,19 +28,11 @@ async fn lost_deliveries_are_resent(backends: Backends) {
     assert_clean_exit(&hub, &mut child).await;
     let waiting = total(&hub.books().await, "in_flight");
 
-    lose(&hub).await;
+    fs::remove_dir_all(hub.data().join("bus")).unwrap();
     stub.set_unavailable(false);
-    let mut child = hub.start(&["serve", "all"]);
-    eventually(REDELIVERY_TIMEOUT, "the stub gets what was lost", async || {
-        i64::try_from(stub.seen().effects).unwrap() >= waiting && total(&hub.books().await, "in_flight") == 0
-    })
-    .await;
-    signal("-TERM", &child.id().unwrap().to_string()).await;
-    assert_clean_exit(&hub, &mut child).await;
     drain(&hub).await;
     let books = assert_exactly_once(&hub, &stub).await;
     assert_eq!(total(&books, "delivered"), waiting, "{books:?}");
-    assert_resent_in_order(&hub).await;
 }
 
 async fn ledger(hub: &HubFolder) -> Vec<Value> {
@@ -64,7 +40,7 @@ async fn ledger(hub: &HubFolder) -> Vec<Value> {
     export.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// Queues a merge notification for the stub too. It must be resent, or the receiver would keep the retired key.
+/// Queues a merge notification for the stub too. It must arrive, or the receiver would keep the retired key.
 async fn merge_two(hub: &HubFolder) {
     let lines = ledger(hub).await;
     let received = lines.iter().filter(|line| line["kind"] == "received");
@@ -83,32 +59,4 @@ async fn only_the_stub_is_left(hub: &HubFolder) -> bool {
     let in_lake = i64::try_from(lines.iter().filter(|line| line["kind"] == "delivered").count()).unwrap();
     let books = hub.books().await;
     in_lake > 0 && total(&books, "in_flight") == in_lake && total(&books, "gap") == 0
-}
-
-/// Asserts that deliveries were resent in their original order.
-async fn assert_resent_in_order(hub: &HubFolder) {
-    let lines = ledger(hub).await;
-    let events = |chain: &str| -> Vec<&Value> {
-        lines.iter().filter(|line| line["chain"] == chain).map(|line| &line["event_id"]).collect()
-    };
-    let resent = events("astray");
-    let mut longest = 0_usize;
-    // A record's partition depends on the hub's keys.
-    for partition in ["router.0", "router.1"] {
-        let routed: Vec<&Value> = events(partition).into_iter().filter(|event| resent.contains(event)).collect();
-        let sent: Vec<&Value> = resent.iter().copied().filter(|event| routed.contains(event)).collect();
-        assert_eq!(sent, routed);
-        longest = longest.max(routed.len());
-    }
-    assert!(longest > 1);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn losing_the_embedded_bus_folder_loses_no_delivery() {
-    lost_deliveries_are_resent(Backends::Embedded).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn purging_a_queue_loses_no_delivery() {
-    lost_deliveries_are_resent(Backends::servers().await).await;
 }

@@ -1,11 +1,8 @@
 //! Matching, reviews, merges and splits on a real database.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use bus::{Bus, Queue, Settle, Topology, embedded::EmbeddedBus};
+use bus::{Consumer, Queue};
 use db::Store;
 use identity::{
     index::{Evidence, Family, PersonIndex, PersonQuery, Resolution, household, review::Answer},
@@ -13,6 +10,7 @@ use identity::{
 };
 use ledger::{Entry, Kind, chain::Chain};
 use model::event::{PersonKey, SubscriptionId};
+use outbox::Outbox;
 use serde_json::json;
 use settings::keys::Keys;
 
@@ -319,11 +317,9 @@ pub(super) async fn receivers_of_an_old_key_are_notified(database: &Database) {
 
     let keys = Keys::dry_run();
     let bank = SubscriptionId::new("bank");
-    let folder = tempfile::tempdir().unwrap();
-    let bus = EmbeddedBus::open(folder.path()).unwrap();
-    bus.declare(&Topology { partitions: 1, subscriptions: vec![bank.clone(), "other".into()] }).await.unwrap();
+    let outbox = Outbox::new(service.store.clone(), keys.clone(), 1);
     let publish =
-        async || notify::publish_pending(bus.as_ref(), &service.store, &keys, &[bank.clone(), "other".into()]).await.unwrap();
+        async || notify::publish_pending(&outbox, &service.store, &keys, &[bank.clone(), "other".into()]).await.unwrap();
     service.merge(&first, &second, "one person", false).await.unwrap();
     assert!(notify::pending(&service.store).await.unwrap());
     assert_eq!((publish().await, publish().await), (1, 0));
@@ -331,7 +327,7 @@ pub(super) async fn receivers_of_an_old_key_are_notified(database: &Database) {
     assert_eq!((part.split_key.clone(), part.revived), (second.clone(), true));
     assert_eq!(publish().await, 1, "the bank was told that it holds the first key");
 
-    let mut consumer = bus.consume(&Queue::Deliver(bank), 10).await.unwrap();
+    let mut consumer = outbox.consume(&Queue::Deliver(bank), 10);
     let received = consumer.next(10, std::time::Duration::from_secs(2)).await.unwrap();
     let events: Vec<serde_json::Value> =
         received.iter().map(|received| serde_json::from_slice(&received.body).unwrap()).collect();
@@ -340,18 +336,6 @@ pub(super) async fn receivers_of_an_old_key_are_notified(database: &Database) {
     assert_eq!(events[0]["data"]["record"], json!({"person_key": first, "retired_key": second}));
     assert_eq!((&events[1]["type"], &events[1]["purpose"]), (&json!("person.split"), &json!("payment")));
     assert_eq!(events[1]["data"]["record"]["split_key"], json!(second));
-    consumer.settle(&received.iter().map(|received| (received.tag, Settle::Ack)).collect::<Vec<_>>()).await.unwrap();
-
-    // If both notifications were lost, only the split is resent. Resending the merge would join the two again.
-    let lost: BTreeSet<String> = events.iter().map(|event| event["id"].as_str().unwrap().to_owned()).collect();
-    let resent = notify::lost_notifications(&service.store, &lost, &["bank".into()]).await.unwrap();
-    assert_eq!(resent.values().map(|message| &message.body).collect::<Vec<_>>(), [&received[1].body]);
-    assert!(notify::lost_notifications(&service.store, &lost, &["other".into()]).await.unwrap().is_empty());
-    // The merge is not resent even if the split was made on a machine whose clock is behind.
-    let shift = "UPDATE identity_event SET at = at + $1 WHERE kind = 'person.split'";
-    service.store.write(shift, &[(-600_000_i64).into()]).await.unwrap();
-    assert!(notify::lost_notifications(&service.store, &lost, &["bank".into()]).await.unwrap().is_empty());
-    service.store.write(shift, &[600_000_i64.into()]).await.unwrap();
 
     let view = service.citizen(&second, false).await.unwrap();
     let receivers: Vec<_> = view.deliveries.iter().map(|one| (one.receiver.as_str(), one.unconfirmed)).collect();
@@ -509,13 +493,11 @@ pub(super) async fn receivers_are_notified_of_a_merge_and_its_undo(database: &Da
     let event = format!("{:0>32}", hex::encode("2"));
     sent(&service, &event, &second).await;
     let (keys, bank) = (Keys::dry_run(), SubscriptionId::new("bank"));
-    let folder = tempfile::tempdir().unwrap();
-    let bus = EmbeddedBus::open(folder.path()).unwrap();
-    bus.declare(&Topology { partitions: 1, subscriptions: vec![bank.clone()] }).await.unwrap();
+    let outbox = Outbox::new(service.store.clone(), keys.clone(), 1);
     let merged = service.merge(&first, &second, "by mistake", false).await.unwrap();
     service.undo(&merged.change, "not the same").await.unwrap();
-    assert_eq!(notify::publish_pending(bus.as_ref(), &service.store, &keys, std::slice::from_ref(&bank)).await.unwrap(), 2);
-    let mut consumer = bus.consume(&Queue::Deliver(bank), 10).await.unwrap();
+    assert_eq!(notify::publish_pending(&outbox, &service.store, &keys, std::slice::from_ref(&bank)).await.unwrap(), 2);
+    let mut consumer = outbox.consume(&Queue::Deliver(bank), 10);
     let received = consumer.next(10, std::time::Duration::from_secs(2)).await.unwrap();
     let events: Vec<serde_json::Value> =
         received.iter().map(|received| serde_json::from_slice(&received.body).unwrap()).collect();

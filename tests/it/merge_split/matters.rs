@@ -62,14 +62,14 @@ fn community_services(town: &Town) -> community::CommunityServices {
 
 /// Processes all pending requests and returns the number of open matters.
 async fn work(town: &Town) -> usize {
-    while worker::step(town.bus.as_ref(), &community_services(town)).await.unwrap() > 0 {}
+    while worker::step(&town.router.outbox, &community_services(town)).await.unwrap() > 0 {}
     town.texts("SELECT id FROM service_matter WHERE ended_at = 0", &[]).await.len()
 }
 
 /// Runs the worker until there are `matters` open matters and each request belongs to a matter of its own applicant.
 async fn run_until_matters(town: &Town, matters: usize) {
     let cancel = CancellationToken::new();
-    let task = tokio::spawn(worker::run(town.bus.clone(), community_services(town), cancel.clone()));
+    let task = tokio::spawn(worker::run(town.router.outbox.clone(), community_services(town), cancel.clone()));
     let owners = [town.owner("a/m:1").await.to_string(), town.owner("b/m:1").await.to_string()];
     let persons =
         "SELECT m.person FROM service_request r JOIN service_matter m ON m.id = r.matter WHERE r.news = 0 ORDER BY r.system";
@@ -159,9 +159,12 @@ async fn damaged_request_does_not_block_the_others(db: Db) {
     // Make the row and its body disagree, so that the matter cannot be written.
     town.stewardship.store.write("UPDATE service_matter SET version = 9", &[]).await.unwrap();
     town.route(vec![numbered("a", 1, ["m:1", "01008", "WITHDRAWN"]), request("b")]).await;
-    assert_eq!(worker::step(town.bus.as_ref(), &community_services(&town)).await.unwrap(), 1);
+    assert_eq!(worker::step(&town.router.outbox, &community_services(&town)).await.unwrap(), 1);
     assert_eq!(town.texts("SELECT system FROM service_request WHERE news = 1", &[]).await, ["a"]);
-    assert!(worker::step(town.bus.as_ref(), &community_services(&town)).await.is_err(), "the damaged request is still reported");
+    assert!(
+        worker::step(&town.router.outbox, &community_services(&town)).await.is_err(),
+        "the damaged request is still reported"
+    );
 }
 
 async fn more_than_a_page_of_damaged_requests_blocks_no_others(db: Db) {
@@ -172,8 +175,8 @@ async fn more_than_a_page_of_damaged_requests_blocks_no_others(db: Db) {
     town.stewardship.store.write("UPDATE service_matter SET version = 9", &[]).await.unwrap();
     town.route(requests("WITHDRAWN")).await;
     town.route(vec![request("b")]).await;
-    assert!(worker::step(town.bus.as_ref(), &community_services(&town)).await.is_err());
-    assert_eq!(worker::step(town.bus.as_ref(), &community_services(&town)).await.unwrap(), 1);
+    assert!(worker::step(&town.router.outbox, &community_services(&town)).await.is_err());
+    assert_eq!(worker::step(&town.router.outbox, &community_services(&town)).await.unwrap(), 1);
 }
 
 /// This happens when a request is missing from one full load.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bus::{Queue, embedded::EmbeddedBus};
+use bus::Queue;
 use control::ControlView;
 use dead_letters::replay;
 use dispatcher::{
@@ -89,7 +89,7 @@ impl Partner {
         let worker = Worker {
             subscription: RECEIVER.into(),
             lane: Lane::new(RECEIVER.into(), Box::new(partner.clone()), Settings::default()),
-            bus: Arc::<EmbeddedBus>::clone(&town.bus),
+            outbox: town.router.outbox.clone(),
             store: town.stewardship.store.clone(),
             keys: town.stewardship.keys.clone(),
             agreements: Arc::clone(&town.agreements),
@@ -98,7 +98,7 @@ impl Partner {
             linger: Linger::fixed(Duration::ZERO),
             control: ControlView::default(),
         };
-        tokio::spawn(replay::run(Arc::clone(&worker.bus), worker.store.clone(), worker.keys.clone(), cancel.clone()));
+        tokio::spawn(replay::run(worker.outbox.clone(), worker.store.clone(), worker.keys.clone(), cancel.clone()));
         tokio::spawn(worker.run(cancel.clone()));
         (partner, cancel.drop_guard())
     }

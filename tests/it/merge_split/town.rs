@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use bus::{Bus, Message, Queue, Settle, Topology, embedded::EmbeddedBus};
+use bus::{Bus, Consumer, Message, Queue, Settle, Topology, embedded::EmbeddedBus};
 use db::Error;
 use identity::{
     index::{ClearedNumber, Family, FamilyRef, IdentityKeys, PersonIndex, PersonQuery, Resolution, StoreIndex},
@@ -16,13 +16,17 @@ use model::{
     event::{ContentHash, Event, EventId, PersonKey},
     schema::SchemaRegistry,
 };
+use outbox::Outbox;
 use router::Router;
 use serde_json::Value;
 use settings::keys::Keys;
 use tokio::sync::{Mutex, Notify};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::{store::Db, support::eventually};
+use crate::{
+    store::Db,
+    support::{eventually, queues},
+};
 
 pub(super) const RECEIVER: &str = "bigdata-platform";
 pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
@@ -90,11 +94,12 @@ impl Town {
         let agreements = Arc::new(Agreements::load(dir.path(), &AgreementKeys::new([1; 32])).unwrap());
         let store = db.open().await.with_archive(Arc::new(Folder(dir.path().join("archive"))));
         let bus = EmbeddedBus::open(&dir.path().join("bus")).unwrap();
-        bus.declare(&Topology { partitions: 1, subscriptions: agreements.subscriptions() }).await.unwrap();
+        bus.declare(&Topology { partitions: 1, subscriptions: Vec::new() }).await.unwrap();
         let index = || StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
         let gated = Arc::new(Gated { index: index(), answered: Notify::new(), gate: Mutex::default() });
         let router = Router {
             bus: bus.clone(),
+            outbox: Outbox::new(store.clone(), keys.clone(), 1),
             store: store.clone(),
             registry: Arc::new(SchemaRegistry::load(&root.join("schemas"), Arc::new(|_: &str, _: &str| Some(true))).unwrap()),
             agreements: agreements.clone(),
@@ -169,15 +174,11 @@ impl Town {
     }
 
     pub(super) async fn waiting(&self, queue: &Queue) -> u64 {
-        self.bus.depth(queue).await.map(|depth| depth.ready + depth.unsettled).unwrap()
+        queues::waiting(self.bus.as_ref(), &self.router.outbox, std::slice::from_ref(queue)).await
     }
 
     pub(super) async fn notify_once(&self) -> Result<usize, Error> {
-        self.notify_on(self.bus.as_ref()).await
-    }
-
-    pub(super) async fn notify_on(&self, bus: &dyn Bus) -> Result<usize, Error> {
-        notify::publish_pending(bus, &self.stewardship.store, &Keys::dry_run(), &[RECEIVER.into()]).await
+        notify::publish_pending(&self.router.outbox, &self.stewardship.store, &Keys::dry_run(), &[RECEIVER.into()]).await
     }
 
     /// Publishes all pending notifications and returns the receiver's records.
@@ -186,7 +187,7 @@ impl Town {
             self.notify_once().await.unwrap();
         }
         let (queue, mut records) = (Queue::Deliver(RECEIVER.into()), self.received.lock().await);
-        let mut consumer = self.bus.consume(&queue, 500).await.unwrap();
+        let mut consumer = self.router.outbox.consume(&queue, 500);
         while self.waiting(&queue).await > 0 {
             let batch = consumer.next(500, Duration::from_millis(50)).await.unwrap();
             batch.iter().for_each(|received| receive(&mut records, &serde_json::from_slice(&received.body).unwrap()));

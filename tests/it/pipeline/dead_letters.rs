@@ -190,7 +190,7 @@ async fn replay_is_not_parked_behind_a_record_that_waits_for_it(db: Db) {
     // The replay reaches the queue while no lane runs.
     assert_eq!(pipeline.replay(code("CH-9902")).await, 1);
     let cancel = CancellationToken::new();
-    let task = tokio::spawn(replay::run(pipeline.bus.clone(), pipeline.store.clone(), pipeline.keys.clone(), cancel.clone()));
+    let task = tokio::spawn(replay::run(pipeline.outbox(), pipeline.store.clone(), pipeline.keys.clone(), cancel.clone()));
     eventually(TIMEOUT, "the bus has the replay", async || !replay::pending(&pipeline.store).await.unwrap()).await;
     cancel.cancel();
     task.await.unwrap();

@@ -1,6 +1,6 @@
 //! Anything that is published, read or delivered twice counts once, also after a crash.
 
-use bus::{Bus, Message, Route};
+use bus::{Message, Route};
 use dead_letters::Filter;
 
 use super::{
@@ -138,16 +138,16 @@ async fn a_delivery_that_was_parked_before_a_crash_counts_once(db: Db) {
     pipeline.run(&[toy_row("P000001", 1, "1.00")]).await;
     let dead_letter = &pipeline.store.read("SELECT body FROM dead", &[]).await.unwrap()[0];
     let body = pipeline.keys.open(&dead_letter.text(0)).unwrap();
-    // The lane died between its commit and the ack.
+    // An upgrade that is interrupted moves a batch to the outbox twice.
     let again = || Message { route: Route::Deliver("bank".into()), id: "again".to_owned(), body: body.clone().into() };
-    pipeline.bus.publish(vec![again(), again()]).await;
+    pipeline.outbox().publish(&[again(), again()]).await.unwrap();
     pipeline.settle().await;
     assert_eq!(pipeline.codes("parked").await, "CH-9902", "with its own reason");
     assert_eq!(pipeline.books().await, "1 received, 1 parked");
     pipeline.receiver("bank").refuse(&[]);
     assert_eq!(pipeline.replay(Filter::default()).await, 1);
     pipeline.settle().await;
-    pipeline.bus.publish(vec![again()]).await;
+    pipeline.outbox().publish(&[again()]).await.unwrap();
     pipeline.settle().await;
     assert_eq!(pipeline.receiver("bank").log(), "P000001/1");
     assert_eq!(pipeline.books().await, "1 received, 1 delivered");

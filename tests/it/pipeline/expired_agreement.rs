@@ -3,13 +3,16 @@
 
 use std::sync::Arc;
 
-use bus::{Bus as _, Settle};
+use bus::Consumer as _;
 use ledger::{Kind, line};
 use model::agreements::{Agreements, keys::AgreementKeys};
 use serde_json::Value;
 
-use super::{TIMEOUT, TestPipeline, mocks::toy_row, outcome::code};
-use crate::store::{Db, on_both};
+use super::{TestPipeline, mocks::toy_row, outcome::code};
+use crate::{
+    store::{Db, on_both},
+    support::queues,
+};
 
 on_both! {
     delivery_that_arrived_gets_its_receipt_after_the_agreement_ends
@@ -17,15 +20,11 @@ on_both! {
 }
 
 impl TestPipeline {
-    /// Consumes the queued deliveries and requeues them, like a lane that ends without a commit. Returns the events in order.
+    /// Consumes the queued deliveries and settles none, like a lane that ends without a commit. Returns the events in order.
     async fn attempt_without_commit(&self, count: usize) -> Vec<Value> {
-        let (mut consumer, mut taken) = (self.bus.consume(&self.deliveries()[0], 64).await.unwrap(), Vec::new());
-        while taken.len() < count {
-            let more = consumer.next(64, TIMEOUT).await.unwrap();
-            assert!(!more.is_empty());
-            taken.extend(more);
-        }
-        consumer.settle(&taken.iter().map(|one| (one.tag, Settle::Requeue)).collect::<Vec<_>>()).await.unwrap();
+        let mut consumer = self.outbox().consume(&self.deliveries()[0], 64);
+        let taken = queues::receive(&mut consumer, count).await;
+        consumer.close().await;
         taken.iter().map(|one| serde_json::from_slice(&one.body).unwrap()).collect()
     }
 

@@ -13,7 +13,6 @@ use crate::{
 on_both! {
     record_too_large_for_the_router_is_rejected_under_its_system
     record_too_large_for_the_bus_is_rejected_alone
-    record_with_one_oversized_copy_is_parked_for_all_receivers
 }
 
 const LARGE: &str = "1234567.00";
@@ -58,29 +57,4 @@ async fn record_too_large_for_the_bus_is_rejected_alone(db: Db) {
     pipeline.settle().await;
     assert_eq!(pipeline.receiver("bank").log(), "P000001/1 P000001/3 P000002/1", "the stale version is not delivered");
     assert_eq!(pipeline.books().await, "4 received, 3 delivered, 1 superseded");
-}
-
-async fn record_with_one_oversized_copy_is_parked_for_all_receivers(db: Db) {
-    // Only the copy for the second is too large.
-    let receivers = ["bank", "bank-of-a-longer-name"];
-    let pipeline = TestPipeline::new(db, &receivers).await;
-    pipeline
-        .read(&[
-            toy_row("P000001", 1, "1.00"),
-            toy_row("P000001", 2, LARGE),
-            toy_row("P000001", 3, "3.00"),
-            toy_row("P000002", 1, "1.00"),
-        ])
-        .await;
-    pipeline.route_on(intercepted(Arc::<EmbeddedBus>::clone(&pipeline.bus), size_limited)).await;
-    pipeline.deliver().await;
-    assert_eq!(pipeline.books().await, "4 received, 2 delivered, 2 parked");
-    assert_eq!(pipeline.replay(code("CH-7006")).await, 1);
-    pipeline.settle().await;
-    for receiver in receivers {
-        let log = pipeline.receiver(receiver).log();
-        let of_key: Vec<&str> = log.split(' ').filter(|entry| entry.starts_with("P000001")).collect();
-        assert_eq!(of_key, ["P000001/1", "P000001/2", "P000001/3"], "{receiver}");
-    }
-    assert_eq!(pipeline.books().await, "4 received, 4 delivered");
 }

@@ -57,7 +57,7 @@ async fn junk_on_the_bus_blocks_nothing(db: Db) {
     let pipeline = TestPipeline::new(db, &["bank"]).await;
     let junk: [&[u8]; 6] =
         [b"", b"not json", b"\xff\xfe\x00", b"{\"specversion\":\"1.0\"}", b"{\"id\":\"a\\u0000b\"}", b"[[[[[[[["];
-    let mut messages = Vec::new();
+    let (mut messages, mut deliveries) = (Vec::new(), Vec::new());
     for body in junk.iter().chain(&junk) {
         let body = bytes::Bytes::copy_from_slice(body);
         let key = "k".into();
@@ -66,9 +66,10 @@ async fn junk_on_the_bus_blocks_nothing(db: Db) {
             id: "junk\0".to_owned(),
             body: body.clone(),
         });
-        messages.push(Message { route: Route::Deliver("bank".into()), id: "junk\0".to_owned(), body });
+        deliveries.push(Message { route: Route::Deliver("bank".into()), id: "junk\0".to_owned(), body });
     }
     pipeline.bus.publish(messages).await;
+    pipeline.outbox().publish(&deliveries).await.unwrap();
     pipeline.run(&[toy_row("P000001", 1, "1.00")]).await;
     assert_eq!(pipeline.receiver("bank").log(), "P000001/1");
     assert_eq!(pipeline.codes("parked").await.split(' ').collect::<BTreeSet<_>>(), BTreeSet::from(["CH-6501"]));
@@ -82,7 +83,7 @@ async fn concurrent_stages_keep_order_and_counts(db: Db) {
     let all: Vec<ToyRow> = (0..300).map(|n| toy_row(keys[n % 5], (n / 5) as i64, amounts[(n / 5) % 3])).collect();
     // Everything runs while the source is read.
     let (mut tasks, cancel) = (JoinSet::new(), CancellationToken::new());
-    pipeline.spawn_router(&mut tasks, &cancel, pipeline.bus.clone());
+    pipeline.spawn_router(&mut tasks, &cancel);
     pipeline.spawn_lanes(&mut tasks, &cancel);
     pipeline.read(&all).await;
     let all_queues = [TestPipeline::records(), pipeline.deliveries()].concat();

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use bus::Bus as _;
 use control::{ControlView, PauseTarget};
 use dispatcher::{linger::Linger, worker::Worker};
 use tokio_util::sync::CancellationToken;
@@ -25,9 +24,9 @@ async fn held_batch_is_not_sent_after_a_pause(db: Db) {
     let (view, watch) = ControlView::of(&pipeline.store).await.unwrap();
     let (cancel, watching) = (CancellationToken::new(), tokio::spawn(watch.run()));
     let worker = Worker { linger: Linger::fixed(Duration::from_secs(600)), control: view.clone(), ..pipeline.worker("bank") };
-    let (lane, queues) = (tokio::spawn(worker.run(cancel.clone())), pipeline.deliveries());
-    eventually(TIMEOUT, "the lane holds the delivery", async || pipeline.bus.depth(&queues[0]).await.unwrap().unsettled == 1)
-        .await;
+    let lane = tokio::spawn(worker.run(cancel.clone()));
+    let is_consuming = async || !pipeline.store.read("SELECT queue FROM outbox_consumer", &[]).await.unwrap().is_empty();
+    eventually(TIMEOUT, "the lane holds the delivery", is_consuming).await;
     control::pause(&pipeline.store, &pipeline.keys.ledger, PauseTarget::Partner, "bank", ("li", "a backup")).await.unwrap();
     eventually(TIMEOUT, "the lane sees the pause", async || view.is_paused(PauseTarget::Partner, "bank")).await;
     // Cancelling ends the linger, after which a lane would normally send its batch.

@@ -1,50 +1,66 @@
-//! The router dies after it has published a record's copies and before it has committed them.
+//! The router dies in the transaction that holds a record's copies.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering},
-};
+use std::sync::Arc;
 
-use bus::{Bus, Confirm, Message, embedded::EmbeddedBus};
+use async_trait::async_trait;
+use bus::{Bus, Confirm, Message};
+use db::{RecordProjection, Tx};
 use dead_letters::replay;
 use model::event::Event;
+use settings::keys::Keys;
 use tokio::{sync::Notify, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
 use super::{TIMEOUT, TestPipeline, mocks::toy_row, outcome::code};
-use crate::{
-    store::{Db, on_both},
-    support::intercept::intercepted,
-};
+use crate::store::{Db, on_both};
 
 on_both! {
     external_kills_never_make_a_record_poison
-    replay_of_a_poison_record_does_not_deliver_its_copies_again
+    poison_record_is_delivered_only_by_its_replay
     replay_published_by_an_earlier_release_is_counted_once
+}
+
+/// A projection that keeps the router's transaction from committing.
+enum Failure {
+    /// Notifies the test, and never returns.
+    Hang(Arc<Notify>),
+    Panic,
+}
+
+#[async_trait]
+impl RecordProjection for Failure {
+    fn follows(&self, _: &str) -> bool {
+        true
+    }
+
+    async fn note(&self, _: &mut Tx, _: &Keys, events: &[&Event]) -> Result<(), db::Error> {
+        match self {
+            _ if events.is_empty() => Ok(()),
+            Self::Hang(reached) => {
+                reached.notify_one();
+                std::future::pending().await
+            }
+            // Unlike `panic!`, this prints no backtrace.
+            Self::Panic => std::panic::resume_unwind(Box::new("a simulated bug")),
+        }
+    }
 }
 
 /// Aborting the router's tasks skips all their error handling, as SIGKILL does.
 async fn external_kills_never_make_a_record_poison(db: Db) {
-    let pipeline = TestPipeline::new(db, &["bank"]).await;
+    let (mut pipeline, reached) = (TestPipeline::new(db, &["bank"]).await, Arc::new(Notify::new()));
     pipeline.read(&[toy_row("P000001", 1, "1.00")]).await;
+    let working = std::mem::replace(&mut pipeline.registers, Arc::new([Box::new(Failure::Hang(Arc::clone(&reached)))]));
     // A record that really fails is parked at its 22nd attempt.
     for kill in 0..25 {
-        let published = Arc::new(Notify::new());
-        let notify = Arc::clone(&published);
-        let bus = intercepted(Arc::<EmbeddedBus>::clone(&pipeline.bus), move |bus, messages| {
-            let notify = Arc::clone(&notify);
-            async move {
-                bus.publish(messages).await;
-                notify.notify_one();
-                std::future::pending::<Vec<Confirm>>().await
-            }
-        });
         let mut tasks = JoinSet::new();
-        pipeline.spawn_router(&mut tasks, &CancellationToken::new(), bus);
-        let routed = tokio::time::timeout(TIMEOUT, published.notified()).await;
+        pipeline.spawn_router(&mut tasks, &CancellationToken::new());
+        let routed = tokio::time::timeout(TIMEOUT, reached.notified()).await;
         assert!(routed.is_ok(), "the record is not routed after {kill} kills: {}", pipeline.books().await);
         tasks.shutdown().await;
     }
+    assert_eq!(pipeline.waiting(&pipeline.deliveries()).await, 0, "no attempt has committed");
+    pipeline.registers = working;
     pipeline.settle().await;
     assert_eq!(
         (pipeline.receiver("bank").log().as_str(), pipeline.books().await.as_str()),
@@ -52,39 +68,20 @@ async fn external_kills_never_make_a_record_poison(db: Db) {
     );
 }
 
-/// Returns a bus that panics after each publish except the first. The router publishes the second version of a key only after
-/// the first is confirmed, so both get out.
-fn panicking_after_publish(bus: Arc<dyn Bus>) -> Arc<dyn Bus> {
-    let calls = AtomicUsize::new(0);
-    intercepted(bus, move |bus, messages| {
-        let is_first = calls.fetch_add(1, Ordering::Relaxed) == 0;
-        async move {
-            let confirms = bus.publish(messages).await;
-            // Unlike `panic!`, this prints no backtrace.
-            if is_first { confirms } else { std::panic::resume_unwind(Box::new("a simulated bug")) }
-        }
-    })
-}
-
-/// One receiver has accepted its copies before the replay, and the other has rejected its first copy.
-async fn replay_of_a_poison_record_does_not_deliver_its_copies_again(db: Db) {
-    let pipeline = TestPipeline::new(db, &["bank", "hall"]).await;
-    let (bank, hall) = (pipeline.receiver("bank"), pipeline.receiver("hall"));
+async fn poison_record_is_delivered_only_by_its_replay(db: Db) {
+    let mut pipeline = TestPipeline::new(db, &["bank"]).await;
     pipeline.read(&[toy_row("P000001", 1, "1.00"), toy_row("P000001", 2, "2.00")]).await;
-    pipeline.route_on(panicking_after_publish(Arc::<EmbeddedBus>::clone(&pipeline.bus))).await;
-    assert_eq!(pipeline.codes("parked").await, "CH-5302 CH-5304");
-    hall.refuse(&["P000001/1"]);
-    pipeline.deliver().await;
-    assert_eq!(bank.log(), "P000001/1 P000001/2");
+    let working = std::mem::replace(&mut pipeline.registers, Arc::new([Box::new(Failure::Panic)]));
+    pipeline.settle().await;
+    assert_eq!((pipeline.receiver("bank").log().as_str(), pipeline.codes("parked").await.as_str()), ("", "CH-5302 CH-5304"));
 
+    pipeline.registers = working;
     assert_eq!(pipeline.replay(code("CH-5302")).await, 1);
     pipeline.settle().await;
-    assert_eq!((bank.log().as_str(), pipeline.books().await.as_str()), ("P000001/1 P000001/2", "2 received, 2 parked"));
-
-    hall.refuse(&[]);
-    assert_eq!(pipeline.replay(code("CH-9902")).await, 1);
-    pipeline.settle().await;
-    assert_eq!((hall.log().as_str(), pipeline.books().await.as_str()), ("P000001/1 P000001/2", "2 received, 2 delivered"));
+    assert_eq!(
+        (pipeline.receiver("bank").log().as_str(), pipeline.books().await.as_str()),
+        ("P000001/1 P000001/2", "2 received, 2 delivered")
+    );
 }
 
 async fn replay_published_by_an_earlier_release_is_counted_once(db: Db) {

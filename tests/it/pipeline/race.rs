@@ -1,11 +1,10 @@
 //! Races with a batch in progress: another partition stores a version of the same object after its partition key changed, or an
 //! operator discards a dead letter or stops its replay.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use async_trait::async_trait;
-use bus::{Bus, Confirm, Message, embedded::EmbeddedBus};
-use db::{RecordProjection, Store, Tx};
+use db::{RecordProjection, Tx};
 use dead_letters::{Filter, replay};
 use futures_util::future::BoxFuture;
 use ledger::{actor::Actor, verify::verify};
@@ -16,10 +15,7 @@ use super::{
     TestPipeline,
     mocks::{ToyRow, toy_row},
 };
-use crate::{
-    store::{Db, on_both},
-    support::intercept::intercepted,
-};
+use crate::store::{Db, on_both};
 
 on_both! {
     version_overtaken_by_another_partition_is_kept_in_the_history
@@ -28,14 +24,26 @@ on_both! {
     replay_stopped_after_it_was_sent_does_not_hold_its_key
 }
 
-/// Stores a later version of each object while the batch's copies are published.
-async fn store_later_version(store: Store, bus: Arc<dyn Bus>, messages: Vec<Message>) -> Vec<Confirm> {
-    for message in &messages {
-        let object = serde_json::from_slice::<Event>(&message.body).unwrap().object_id();
-        let sql = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, 5, 'upsert:other', 'other')";
-        store.write(sql, &[object.into()]).await.unwrap();
+/// A projection that runs a task when a router first dispatches a record: after the batch's lookups, and before its transaction.
+struct BeforeCommit(Mutex<Option<BoxFuture<'static, ()>>>);
+
+#[async_trait]
+impl RecordProjection for BeforeCommit {
+    fn follows(&self, _: &str) -> bool {
+        let task = self.0.lock().unwrap().take();
+        if let Some(task) = task {
+            tokio::task::block_in_place(|| tokio::runtime::Handle::current().block_on(task));
+        }
+        false
     }
-    bus.publish(messages).await
+
+    async fn note(&self, _: &mut Tx, _: &Keys, _: &[&Event]) -> Result<(), db::Error> {
+        Ok(())
+    }
+}
+
+fn before_commit(task: BoxFuture<'static, ()>) -> Box<dyn RecordProjection> {
+    Box::new(BeforeCommit(Mutex::new(Some(task))))
 }
 
 /// A projection that records the sequence of each event.
@@ -56,17 +64,22 @@ impl RecordProjection for SequenceLog {
 }
 
 async fn version_overtaken_by_another_partition_is_kept_in_the_history(db: Db) {
-    let pipeline = TestPipeline { registers: Arc::new([Box::new(SequenceLog)]), ..TestPipeline::new(db, &["bank"]).await };
+    let mut pipeline = TestPipeline::new(db, &["bank"]).await;
     pipeline.store.write("CREATE TABLE noted (sequence BIGINT)", &[]).await.unwrap();
     pipeline.read(&[toy_row("P000001", 2, "2.00")]).await;
-    let (real, store) = (Arc::<EmbeddedBus>::clone(&pipeline.bus), pipeline.store.clone());
-    pipeline.route_on(intercepted(real, move |bus, messages| store_later_version(store.clone(), bus, messages))).await;
-    pipeline.deliver().await;
-    assert_eq!(
-        pipeline.books().await,
-        "1 received, 1 delivered",
-        "its copy was already published, so it does not count as stale"
-    );
+    let mut objects = Vec::new();
+    for queue in TestPipeline::records() {
+        let waiting = pipeline.bus.peek(&queue, 1).await.unwrap();
+        objects.extend(waiting.iter().map(|one| serde_json::from_slice::<Event>(&one.body).unwrap().object_id()));
+    }
+    let store = pipeline.store.clone();
+    let store_later_version = Box::pin(async move {
+        let sql = "INSERT INTO fence (object_id, sequence, said, event_id) VALUES ($1, 5, 'upsert:other', 'other')";
+        store.write(sql, &[objects[0].as_str().into()]).await.unwrap();
+    });
+    pipeline.registers = Arc::new([before_commit(store_later_version), Box::new(SequenceLog)]);
+    pipeline.settle().await;
+    assert_eq!(pipeline.books().await, "1 received, 1 delivered", "it was not stale when it was checked");
     let sequences = async |table: &str| {
         let rows = pipeline.store.read(&format!("SELECT sequence FROM {table} ORDER BY sequence"), &[]).await.unwrap();
         rows.iter().map(|row| row.int(0)).collect::<Vec<_>>()
@@ -99,15 +112,7 @@ async fn record_is_released_if_its_blocker_is_discarded_during_routing(db: Db) {
     all.extend(["P000001", "P000002", "P000003", "P000004", "P000005"].map(|payment| toy_row(payment, 2, "2.00")));
     pipeline.read(&all).await;
     let discard = discarder(&pipeline).await;
-    pipeline
-        .route_on(intercepted(Arc::<EmbeddedBus>::clone(&pipeline.bus), move |bus, messages| {
-            let discarded = discard();
-            async move {
-                discarded.await;
-                bus.publish(messages).await
-            }
-        }))
-        .await;
+    pipeline.registers = Arc::new([before_commit(discard())]);
     pipeline.settle().await;
     assert_eq!(pipeline.books().await, "6 received, 5 delivered, 1 rejected");
 }
@@ -140,7 +145,7 @@ async fn replay_stopped_after_it_was_sent_does_not_hold_its_key(db: Db) {
     assert_eq!(pipeline.replay(Filter::default()).await, 1);
     let (store, keys) = (pipeline.store.clone(), pipeline.keys.clone());
     *bank.meanwhile.lock().unwrap() = Some(Box::pin(async move {
-        // Simulate that the bus has not confirmed it yet.
+        // Version 0.2 marked a replay as sent only after the bus had confirmed it.
         while store.write("UPDATE dead SET state = 'replaying' WHERE state = 'underway'", &[]).await.unwrap() == 0 {
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }

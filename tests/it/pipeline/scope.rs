@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bus::{Bus, Queue};
+use bus::{Consumer, Queue};
 use model::{
     agreements::{Agreements, keys::AgreementKeys},
     event::Event,
@@ -73,11 +73,6 @@ async fn only_holders_of_a_record_get_its_deletion_and_only_once(db: Db) {
     }
     assert_eq!([received("county", "P000003/"), pipeline.receiver("bank").log()], ["", ""]);
     assert_eq!(pipeline.books().await, "17 received, 17 delivered");
-    let objects: Vec<String> =
-        pipeline.store.read("SELECT object_id FROM fence", &[]).await.unwrap().iter().map(|row| row.text(0)).collect();
-    let gone = ledger::holders::gone(&pipeline.store, &objects).await.unwrap();
-    let gone: Vec<&str> = gone.iter().filter(|(_, is_gone)| **is_gone).map(|((_, to), _)| to.as_str()).collect();
-    assert_eq!(gone, ["county", "county"]);
     // A citizen's disclosure report starts from the versions that name the person, and must find their withdrawals.
     let versions = pipeline.store.read("SELECT event_id FROM object_past WHERE sequence IN (1, 4)", &[]).await.unwrap();
     let events: Vec<String> = versions.iter().map(|row| row.text(0)).collect();
@@ -100,7 +95,7 @@ async fn withdrawal_reveals_nothing_new_and_is_idempotent_after_a_crash(db: Db) 
     amend(&mut pipeline, "bank", "where = { amount = \"1.00\" }");
     pipeline.read(&all).await;
     pipeline.route().await;
-    let mut consumer = pipeline.bus.consume(&Queue::Deliver("bank".into()), 8).await.unwrap();
+    let mut consumer = pipeline.outbox().consume(&Queue::Deliver("bank".into()), 8);
     let mut waiting = Vec::new();
     for _ in 0..2 {
         let received = consumer.next(1, TIMEOUT).await.unwrap();
@@ -109,7 +104,7 @@ async fn withdrawal_reveals_nothing_new_and_is_idempotent_after_a_crash(db: Db) 
     drop(consumer);
     assert_eq!((waiting[1].division.as_str(), &waiting[1].data.record), (HERE, &json!({ "payment_no": "P000001" })));
     assert_eq!(waiting[1].time, waiting[0].time);
-    // The router died after publishing the deliveries but before its commit. Both versions arrive again, in one batch.
+    // A router of version 0.2 died after publishing the deliveries but before its commit. Both versions arrive again, in one batch.
     for table in "arrival fence object_past ledger ledger_head ledger_checkpoint position handed_over".split(' ') {
         pipeline.store.write(&format!("DELETE FROM {table}"), &[]).await.unwrap();
     }

@@ -1,18 +1,15 @@
 //! What can delay a matter: an unavailable or wrong department, a crash between two steps, a missed deadline, or no evaluation.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use bus::{Confirm, Queue};
+use bus::Queue;
 use community::worker;
 use identity::index::{PersonIndex, manual::DecisionContext};
 use model::clock;
 use serde_json::{Value, json};
 
 use super::{World, backends};
-use crate::support::{
-    eventually,
-    intercept::{intercepted, without_confirms},
-};
+use crate::support::{eventually, queues::with_a_failing_outbox};
 
 /// The case that an application becomes.
 const NUMBER: &str = "220171UD20170601000001";
@@ -31,11 +28,11 @@ async fn unavailable_department_and_a_crash_delay_no_other_matter() {
         .await;
         world.submit_request("community-platform", "SQ1", "03001", (0, "ACCEPTED"), json!({})).await;
         world.submit_request("community-platform", "SQ2", "04001", (0, "ACCEPTED"), json!({})).await;
-        // The process dies after publishing but before recording that.
-        assert!(worker::step(&*without_confirms(&world.hub.bus), &world.hub.services()).await.is_err());
-        let work = world.mail("dept-housing", 1).await.remove(0);
+        // A pass fails before it can record that it has published the notifications.
+        let (outbox, services) = (world.hub.outbox(), world.hub.services());
+        assert!(with_a_failing_outbox(&world.hub.store, worker::step(&outbox, &services)).await.is_err());
         world.settle().await;
-        world.mail("dept-housing", 1).await;
+        let work = world.mail("dept-housing", 1).await.remove(0);
         // The department passes the matter on to another, which returns it without naming a successor.
         let id = work["subject"].as_str().unwrap();
         let wrong = json!({ "step": "wrong_dept", "dept": "justice" });
@@ -53,9 +50,7 @@ async fn unavailable_department_and_a_crash_delay_no_other_matter() {
         assert_eq!(world.mail("dept-education", 1).await[0]["data"]["record"]["dept"], "07");
         let one = world.matters().await.into_iter().find(|one| one.id == id).unwrap();
         assert_eq!(one.returned, ["04", "06"]);
-        // The unavailable bureau's queue has its matter once per publish attempt.
-        let waits = world.hub.bus.depth(&Queue::Deliver("dept-health".into())).await.unwrap();
-        assert_eq!(waits.ready + waits.unsettled, 2);
+        assert_eq!(outbox.depth(&Queue::Deliver("dept-health".into())).await.unwrap(), 1);
         world.called.stop().await;
     }
 }
@@ -136,27 +131,6 @@ async fn platform_is_notified_even_if_the_matters_history_is_full() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn notification_does_not_overtake_one_that_the_bus_nacked() {
-    let world = World::new(None).await;
-    world.submit_request("community-platform", "SQ1", "02001", (0, "ACCEPTED"), json!({})).await;
-    let full = intercepted(Arc::clone(&world.hub.bus), |_, batch| async move { vec![Confirm::Nacked; batch.len()] });
-    assert!(worker::step(&*full, &world.hub.services()).await.is_err());
-    let matter = world.matters().await.remove(0);
-    assert_eq!(world.step("dept-hrss", &matter.id, json!({ "step": "take" }), "t1").await.0, 200);
-    // This bus accepts only the last message of a batch.
-    let tight = intercepted(Arc::clone(&world.hub.bus), |bus, mut batch| async move {
-        let last = batch.split_off(batch.len() - 1);
-        let mut confirms = vec![Confirm::Nacked; batch.len()];
-        confirms.extend(bus.publish(last).await);
-        confirms
-    });
-    worker::step(&*tight, &world.hub.services()).await.unwrap();
-    world.settle().await;
-    assert_eq!(world.statuses("platform-community", 2).await, ["DISPATCHED", "PROCESSING"]);
-    world.end().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_corrected_item_reaches_its_department() {
     let world = World::new(None).await;
     for (hour, item) in [(0, "04001"), (1, "06001")] {
@@ -182,7 +156,7 @@ async fn damaged_rows_block_no_other_notification_or_deadline() {
     for number in ["SQ1", "SQ2"] {
         world.submit_request("community-platform", number, "04001", (0, "ACCEPTED"), json!({})).await;
     }
-    assert!(worker::step(&*without_confirms(&world.hub.bus), &services).await.is_err());
+    assert!(with_a_failing_outbox(store, worker::step(&world.hub.outbox(), &services)).await.is_err());
     let damaged = world.matters().await.remove(0).id;
     store.write("UPDATE service_telling SET body = 'damaged' WHERE matter = $1", &[damaged.as_str().into()]).await.unwrap();
     // Put more than a page of damaged rows of each kind before all others.
@@ -200,11 +174,11 @@ async fn damaged_rows_block_no_other_notification_or_deadline() {
         200
     );
     assert_eq!(
-        worker::step(world.hub.bus.as_ref(), &services).await.unwrap(),
+        worker::step(&world.hub.outbox(), &services).await.unwrap(),
         2,
         "the damaged matter's later notification does not overtake"
     );
-    assert_eq!(worker::step(world.hub.bus.as_ref(), &services).await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
+    assert_eq!(worker::step(&world.hub.outbox(), &services).await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
     // One damaged matter is waiting for its department's partner file, which now exists.
     let unreached = "UPDATE service_matter SET state = 'DISPATCHED', \
                      (dept, division) = (SELECT dept, division FROM service_matter WHERE id = $1) WHERE id = 'old 0'";

@@ -108,10 +108,14 @@ async fn same_request_on_several_platforms_is_one_matter() {
         world.submit_request("assist-hall", "SL2", "01008", (4, "ACCEPTED"), json!({})).await;
         world.submit_request("assist-hall", "SL3", "01016", (5, "ACCEPTED"), json!({})).await;
         // Several workers process them concurrently.
-        let (services, bus) = (world.hub.services(), world.hub.bus.as_ref());
+        let (services, outbox) = (world.hub.services(), world.hub.outbox());
         while worker::pending(&world.hub.store).await.unwrap() {
             // A worker that loses a conflict retries.
-            let _ = tokio::join!(worker::step(bus, &services), worker::step(bus, &services), worker::step(bus, &services));
+            let _ = tokio::join!(
+                worker::step(&outbox, &services),
+                worker::step(&outbox, &services),
+                worker::step(&outbox, &services)
+            );
         }
         assert_eq!(world.mail("dept-civil-affairs", 3).await.len(), 3, "one for SL1, SL2 and SL3 each");
         let (_, one) = world.program(&["service", "show", "SQ1"]).await;

@@ -11,9 +11,9 @@ use crate::source_rules::{code, files, is_test};
 mod postgres;
 
 /// Tables that grow only with days, systems, partners or manual actions.
-const SMALL: &str = "_sqlx_migrations aid_site astray attempt audit backfill console_session console_user control dataschema_prefix dead_tally disaster_merge \
+const SMALL: &str = "_sqlx_migrations aid_site attempt audit backfill console_session console_user control dataschema_prefix dead_tally disaster_merge \
      full_load handed_over held hourly identity_key_check identity_late identity_turn lake_table latest_past lease lease_member ledger_head ledger_part ledger_root \
-     login_refused mailbox_head owed partner_endpoint partner_file partner_key position process queue_depth refused_tally reread restored source_columns source_turn \
+     login_refused mailbox_head outbox_consumer outbox_depth outbox_tap partner_endpoint partner_file partner_key position process queue_depth refused_tally reread restored source_columns source_turn \
      stored_ids_until subject_scheme tally tally_past unit_population unrouted upgrade_step verification_appeal written_off";
 
 /// Statements, each named by a fragment, with the tables that they may scan.

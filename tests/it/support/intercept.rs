@@ -16,11 +16,6 @@ where
     Arc::new(InterceptedBus(bus, publish))
 }
 
-/// A bus that publishes every message but reports a confirm timeout.
-pub fn without_confirms(bus: &Arc<dyn Bus>) -> Arc<dyn Bus> {
-    intercepted(Arc::clone(bus), |bus, batch| async move { vec![Confirm::TimedOut; bus.publish(batch).await.len()] })
-}
-
 #[async_trait]
 impl<F, A> Bus for InterceptedBus<F>
 where

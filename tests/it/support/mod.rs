@@ -34,6 +34,7 @@ pub mod postgres;
 pub mod process;
 pub mod program;
 pub mod proxy;
+pub mod queues;
 pub mod sshd;
 pub mod subset;
 pub mod tables;

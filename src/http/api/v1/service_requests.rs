@@ -42,7 +42,7 @@ pub async fn create(
     let mut request: Map<String, Value> = super::body(body.bytes())?;
     normalize_request(&mut request);
     let event = event(&api, &caller, request)?;
-    intake::submit_request(api.hub.bus.as_ref(), &api.hub.store, &api.hub.keys, &event).await?;
+    intake::submit_request(&api.hub.outbox(), &api.hub.store, &event).await?;
     let request_no = event.data.record["request_no"].clone().into();
     let response = wire::ServiceRequestTaken { request_no, state: "TAKEN".to_owned(), event: event.id.to_string() };
     Ok(Reply::new(StatusCode::ACCEPTED, response))

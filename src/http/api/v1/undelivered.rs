@@ -70,7 +70,7 @@ fn dead_letter_body(caller: &Caller, row: &FailedDelivery) -> Delivery {
     }
 }
 
-/// Lists one page of the calling partner's unacknowledged mailbox entries. Deliveries that are still in its broker queue are
+/// Lists one page of the calling partner's unacknowledged mailbox entries. Deliveries that are still in the outbox are
 /// only counted.
 async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<DeliveryList, Problem> {
     let after = page.after.as_ref().map_or(0, |(cursor, _)| *cursor);
@@ -85,8 +85,8 @@ async fn waiting(api: &Api, caller: &Caller, page: &page::Page) -> Result<Delive
         resendable: false,
         ..Delivery::default()
     };
-    let depth = api.hub.bus.depth(&Queue::Deliver(SubscriptionId::from(caller.slug()))).await.ok();
-    let queued = depth.map(|depth| wire::count(depth.ready + depth.unsettled));
+    let depth = api.hub.outbox().depth(&Queue::Deliver(SubscriptionId::from(caller.slug()))).await.ok();
+    let queued = depth.map(wire::count);
     Ok(DeliveryList { deliveries: shown.iter().map(line).collect(), next, queued: Some(queued) })
 }
 

@@ -1,19 +1,12 @@
 //! Handles late records: those that got their person keys before a merge or split, but were committed after it.
 //!
-//! A router may wait hours for the bus in between. It writes a note for each such change with its batch. A noted merge is
-//! published again, and the events filed under the key are reassigned again. A split is published again if the merge before it
-//! may have been published after the batch.
-//!
-//! An attempt that crashed between publishing its copies and committing leaves no note. Receivers keep those copies, so a merge
-//! that may have happened between two attempts is published again too.
+//! A router writes a note for each such change with its batch. A noted merge is published again, and the events filed under the
+//! key are reassigned again. A split is published again if the merge before it may have been published after the batch.
 
-use std::collections::BTreeSet;
-
-use super::{RecordMark, events, reassign_and_announce};
-use crate::index::{IdentityKeys, decision_lock};
+use super::{events, reassign_and_announce};
+use crate::index::IdentityKeys;
 use crate::repository;
 use db::{Error, Rows, Store, Tx};
-use ledger::repository::arrival;
 use model::clock;
 
 /// Maximum number of notes processed in one pass.
@@ -55,45 +48,6 @@ pub async fn note(tx: &mut Tx, persons: Rows, lookup: LookupPoint) -> Result<(),
     let batch = format!(":{}:{}", lookup.revision, clock::now().unix_timestamp_nanos());
     repository::note_revivals(tx, persons.clone(), lookup.published, &batch).await?;
     repository::note_changes(tx, persons, lookup.revision, &batch).await
-}
-
-/// A redelivered event's mention of one person.
-pub struct RetriedMention<'a> {
-    pub person: &'a str,
-    pub event: &'a str,
-    pub record: RecordMark,
-    /// No attempt was made before this time.
-    pub since: i64,
-}
-
-/// Queues person merges to be published again when an event is redelivered. An earlier attempt may have sent the event under a
-/// person key that a merge has since retired. `mentions` lists the persons in the redelivered events, and `lookup` is the point
-/// when this attempt matched them.
-///
-/// # Errors
-/// The database failed.
-pub async fn note_retried(tx: &mut Tx, mentions: &[RetriedMention<'_>], lookup: LookupPoint) -> Result<(), Error> {
-    if mentions.is_empty() {
-        return Ok(());
-    }
-    let records: Vec<_> = mentions
-        .iter()
-        .map(|one| repository::RetriedRecord {
-            person: one.person,
-            event: one.event,
-            mark: one.record.as_str(),
-            since: one.since - decision_lock::CLOCK_SKEW_MS,
-        })
-        .collect();
-    let mut merges = repository::intervening_merges(tx, &records).await?;
-    // Merges that the earlier attempt made itself were already reflected in its keys.
-    let events: BTreeSet<&str> = mentions.iter().map(|one| one.event).collect();
-    merges.retain(|merge| merge.revision > lookup.revision || !events.contains(merge.cause.as_str()));
-    let Some(first) = merges.iter().map(|merge| merge.revision).min() else { return Ok(()) };
-    let sent: Vec<_> =
-        merges.iter().map(|merge| arrival::SentUnder { person: &merge.retired_key, event: &merge.event_id }).collect();
-    arrival::record_sent_under(tx, &sent).await?;
-    note(tx, merges.iter().map(|merge| merge.retired_key.as_str()).collect(), LookupPoint { revision: first - 1, ..lookup }).await
 }
 
 /// Applies merges and splits to events that missed them because the events were stored later. Processes up to

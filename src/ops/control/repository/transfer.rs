@@ -53,6 +53,13 @@ pub(crate) async fn analyze(tx: &mut Tx, table: &str) -> Result<(), Error> {
     tx.execute(&format!("ANALYZE {table}"), &[]).await.map(drop)
 }
 
+/// Makes PostgreSQL number new outbox rows after the copied ones, so that they keep their order.
+pub(crate) async fn continue_outbox_ids(tx: &mut Tx) -> Result<(), Error> {
+    let sql = "SELECT setval(pg_get_serial_sequence('outbox', 'id'), highest) FROM (SELECT GREATEST((SELECT MAX(id) FROM outbox), \
+               (SELECT MAX(attempted_id) FROM outbox_consumer)) AS highest) AS copied WHERE highest > 0";
+    tx.read(sql, &[]).await.map(drop)
+}
+
 /// Copies all rows of a table from SQLite (`old`) to PostgreSQL (`new`) in batches, and returns their number.
 pub(crate) async fn copy_rows(old: &mut Tx, new: &mut Tx, table: &str) -> Result<u64, Error> {
     let columns: Vec<(String, bool)> =

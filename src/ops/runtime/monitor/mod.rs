@@ -29,7 +29,7 @@ use self::{
     gauges::{agreements, count_alerts, count_dead_letters, count_held, count_missing, mailboxes, sources},
     prefetched::LastSamples,
 };
-use super::{Hub, wiring::own_depths};
+use super::{Hub, backlog};
 use bus::{Depth, embedded::copy};
 use db::{
     Error, Store,
@@ -161,6 +161,11 @@ impl Watch {
                 tracing::debug!(%error, "cannot roll up the reconciliation counters");
             }
             if samples.is_multiple_of(SUM_EVERY)
+                && let Err(error) = outbox::maintain(&hub.store).await
+            {
+                tracing::debug!(%error, "cannot roll up the depths of the outbox");
+            }
+            if samples.is_multiple_of(SUM_EVERY)
                 && let Err(error) = hours::record_snapshot(&hub.store).await
             {
                 tracing::debug!(%error, "cannot record the hourly traffic snapshot");
@@ -210,9 +215,9 @@ impl Watch {
         let hub = Arc::clone(&self.hub);
         // Read the departures before the depths. A message that leaves in between is then missed once, and not counted twice.
         let departures = hub.departures.take();
-        let depths = timeout(PROBE_TIMEOUT, own_depths(&hub)).await.unwrap_or_default();
+        let depths = timeout(PROBE_TIMEOUT, backlog::bus_depths(&hub)).await.unwrap_or_default();
         let accepts = timeout(PROBE_TIMEOUT, hub.bus.takes_messages()).await;
-        record::dependency("bus", matches!(accepts, Ok(Ok(()))) && depths.len() == hub.queues().len());
+        record::dependency("bus", matches!(accepts, Ok(Ok(()))) && depths.len() == hub.bus_queues().count());
         let rejecting = if let Ok(Err(bus::Error::Queue(queues))) = accepts { queues } else { String::new() };
         let written = self.write_sample(&depths, &departures, &rejecting).await;
         record::dependency("store", written.is_ok());
@@ -235,19 +240,25 @@ impl Watch {
         rejecting: &str,
     ) -> Result<Vec<QueueDepth>, Error> {
         // A queue is missing from `depths` if the broker was slow to answer. This process still holds its messages.
-        let held = self.hub.queues().into_iter().map(|queue| {
+        let held = self.hub.bus_queues().map(|queue| {
             let name = queue.name();
             let messages = depths.get(&name).map_or_else(|| self.hub.bus.held(&queue), |depth| depth.unsettled);
             (name, messages)
         });
         self.me.held = held.filter(|(_, messages)| *messages > 0).collect();
-        let unrouted = if self.unreported_limit > 0 { Box::pin(prefetched::unrouted_records(&self.hub)).await } else { 0 };
+        let in_outbox = outbox::depths(&self.hub.store).await?;
+        let needs_books = self.unreported_limit > 0 || backlog::has_packs(&self.hub, depths);
+        let unrouted = if needs_books { Box::pin(backlog::unrouted_records(&self.hub)).await } else { 0 };
         let mut tx = self.hub.store.begin().await?;
         process::write_heartbeat(&mut tx, &self.me).await?;
         process::report_rejecting_queues(&mut tx, &self.me.id, rejecting).await?;
         let processes = process::list_in(&mut tx).await?;
         let previous_depths = repository::messages_by_queue(&mut tx).await?;
-        let rows = self.rows(depths, settled, &processes, &previous_depths, unrouted);
+        let mut observed = backlog::count(&self.hub, depths, Some(&in_outbox), &processes, unrouted);
+        let others = processes.iter().filter(|process| process.id != self.me.id && process.may_hold_messages());
+        self.unreported_limit = if self.exact { 0 } else { others.map(Process::unreported_records).sum() };
+        prefetched::add_unreported(&mut observed, self.hub.config.bus.partitions, unrouted, self.unreported_limit);
+        let rows = self.rows(&observed, settled, &previous_depths);
         let totals = repository::record_queue_samples(&mut tx, &rows, clock::millis()).await?;
         tx.commit().await?;
         let lines = liveness::roles(&processes);
@@ -261,29 +272,21 @@ impl Watch {
         Ok(totals)
     }
 
-    /// Builds one sample per queue: its message count, the messages settled by this process, and the time of the oldest
-    /// message. The count includes messages that other `processes` have not acknowledged, and those of the `unrouted` records
-    /// that silent routers must be holding. It may ignore a brief, unexplained drop from `previous_depths`.
+    /// Builds one sample per queue: its `observed` message count, the messages settled by this process, and the time of the
+    /// oldest message. For a queue on the bus, it may ignore a brief, unexplained drop from `previous_depths`.
     fn rows<'a>(
         &mut self,
-        depths: &'a BTreeMap<String, Depth>,
+        observed: &'a BTreeMap<String, u64>,
         settled: &BTreeMap<String, u64>,
-        processes: &[Process],
         previous_depths: &BTreeMap<String, u64>,
-        unrouted: u64,
     ) -> Vec<QueueSample<'a>> {
-        let others = || processes.iter().filter(|process| process.id != self.me.id && process.may_hold_messages());
-        let held_by_others = |queue: &str| others().filter_map(|process| process.held.get(queue)).sum::<u64>();
-        let mut observed: BTreeMap<&str, u64> =
-            depths.iter().map(|(queue, depth)| (queue.as_str(), depth.ready + depth.unsettled + held_by_others(queue))).collect();
-        self.unreported_limit = if self.exact { 0 } else { others().map(Process::unreported_records).sum() };
-        prefetched::add_unreported(&mut observed, self.hub.config.bus.partitions, unrouted, self.unreported_limit);
-        let (now, mut rows) = (clock::millis(), Vec::with_capacity(depths.len()));
-        for (queue, seen) in observed {
+        let (now, mut rows) = (clock::millis(), Vec::with_capacity(observed.len()));
+        for (queue, &seen) in observed {
+            let is_exact = self.exact || queue.starts_with("deliver.");
             let settled = settled.get(queue).copied().unwrap_or_default();
             let before = previous_depths.get(queue).copied().unwrap_or_default();
             let messages =
-                if self.exact { seen } else { self.depth_filter.plausible_depth(queue, seen, before, settled, Instant::now()) };
+                if is_exact { seen } else { self.depth_filter.plausible_depth(queue, seen, before, settled, Instant::now()) };
             let oldest = if messages == 0 { Some(now) } else { self.ages.oldest_at(queue) };
             rows.push(QueueSample { queue, messages, settled, oldest_at: oldest });
         }

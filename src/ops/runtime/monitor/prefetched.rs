@@ -50,15 +50,9 @@ impl LastSamples {
     }
 }
 
-/// Returns how many records the sources have published and no router has counted, or 0 if the database fails.
-pub(super) async fn unrouted_records(hub: &Hub) -> u64 {
-    let rows = hub.recent.last(&hub.store, 0).await.unwrap_or_default();
-    rows.iter().filter_map(|row| u64::try_from(row.gap).ok()).sum()
-}
-
 /// Adds to the `observed` queue depths the records that silent routers must be holding: those of the `unrouted` records that are
 /// in no record queue, up to `limit`. They are spread evenly, because reconciliation does not count by partition.
-pub(super) fn add_unreported(observed: &mut BTreeMap<&str, u64>, partitions: u16, unrouted: u64, limit: u64) {
+pub(super) fn add_unreported(observed: &mut BTreeMap<String, u64>, partitions: u16, unrouted: u64, limit: u64) {
     let visible: u64 = Queue::records(partitions).filter_map(|queue| observed.get(queue.name().as_str())).sum();
     let mut missing = unrouted.saturating_sub(visible).min(limit);
     for partition in 0..partitions {
@@ -77,7 +71,8 @@ mod tests {
     #[test]
     fn unrouted_records_in_no_queue_are_spread_up_to_the_prefetch_limit() {
         for (unrouted, limit, expected) in [(8_037, 9_000, [4_024, 4_013]), (8_037, 100, [60, 50]), (4, 9_000, [10, 0])] {
-            let mut observed = BTreeMap::from([("deliver.bank", 500), ("records.0", 10), ("records.1", 0)]);
+            let depths = [("deliver.bank", 500), ("records.0", 10), ("records.1", 0)];
+            let mut observed = BTreeMap::from(depths.map(|(queue, depth)| (queue.to_owned(), depth)));
             add_unreported(&mut observed, 2, unrouted, limit);
             assert_eq!([observed["records.0"], observed["records.1"]], expected);
             assert_eq!(observed["deliver.bank"], 500);

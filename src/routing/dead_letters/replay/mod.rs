@@ -3,14 +3,13 @@
 //!
 //! The CLI needs no access to the bus, so it works alongside a hub with the embedded bus, or without a running hub.
 //!
-//! A dead letter is `replaying` until it is published, `underway` until the router or lane has processed it, and then
+//! A dead letter is `replaying` until it is in the outbox, `underway` until the router or lane has processed it, and then
 //! `replayed`. Until then it blocks its key (see [`crate::hold`]). Afterwards, the dead letters waiting behind it are
 //! replayed automatically.
 //!
-//! A replay is idempotent, because it keeps the message's ids. The router may have published a record's copies before it failed
-//! and parked the record. The replay then produces the same delivery ids, and the lanes skip those that have a receipt.
+//! A replay is idempotent, because it keeps the message's ids. The lanes skip a delivery that already has a receipt.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use futures_util::future::BoxFuture;
 use serde_json::json;
@@ -20,11 +19,12 @@ use crate::{
     State,
     repository::{self, ChangedDeadLetter, CloseReason, MarkedDeadLetter, Unmark},
 };
-use bus::{Bus, Confirm, Message, Route};
+use bus::{Message, Route};
 use db::{Error, Store, Tx};
 use files::json::{Limits, strict};
-use ledger::{Entry, Kind, arrival, chain, outstanding};
+use ledger::{Entry, Kind, arrival, chain};
 use model::event::{Event, EventId, Occurrence, SubscriptionId};
+use outbox::Outbox;
 use settings::keys::Keys;
 use telemetry::{record, stage::Stage};
 
@@ -138,10 +138,10 @@ pub fn legacy_replay_occurrence(event: &EventId, occurrence: &str) -> Occurrence
 }
 
 /// Publishes the dead letters that are marked for replay, until cancelled.
-pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+pub fn run(outbox: Outbox, store: Store, keys: Keys, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !cancel.is_cancelled() {
-            if let Err(error) = send_some(bus.as_ref(), &store, &keys).await {
+            if let Err(error) = send_some(&outbox, &store, &keys).await {
                 tracing::warn!(%error, "dead letter replay failed, will retry");
             }
             // This returns at most once a second, which limits the rate.
@@ -150,56 +150,35 @@ pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToke
     })
 }
 
-/// Republishes up to 500 dead letters that are marked for replay, oldest first. Unconfirmed ones stay marked and are retried.
-/// Undecryptable, invalid, unroutable or oversized ones return to their previous state. If a newer dead letter overtakes an
-/// older one with the same partition key, the consumer holds it back.
-async fn send_some(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<(), Error> {
+/// Moves up to 500 dead letters that are marked for replay to the outbox, oldest first. Undecryptable and invalid ones return to
+/// their previous state. If a newer dead letter overtakes an older one with the same partition key, the consumer holds it back.
+async fn send_some(outbox: &Outbox, store: &Store, keys: &Keys) -> Result<(), Error> {
     let rows = repository::oldest_marked(store, PER_SECOND).await?;
-    if rows.is_empty() {
-        return Ok(());
-    }
-    let (mut sendable, mut messages, mut reverted) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut sendable, mut reverted) = (Vec::new(), Vec::new());
     for row in &rows {
         match message(row, keys) {
-            Some(message) => {
-                sendable.push(row);
-                messages.push(message);
-            }
+            Some(message) => sendable.push((row, message)),
             // The body is encrypted with other keys, or is not an event.
             None => reverted.push(row),
         }
     }
-    let (mut sent, mut refused) = (Vec::new(), 0);
-    for (row, confirm) in sendable.into_iter().zip(bus.publish(messages).await) {
-        match confirm {
-            Confirm::Stored => sent.push(row),
-            // The receiver's queue no longer exists, or the broker's size limit is still too low.
-            Confirm::Returned | Confirm::TooLarge { .. } => reverted.push(row),
-            Confirm::Nacked | Confirm::TimedOut | Confirm::Closed => refused += 1,
-        }
-    }
-    if refused + reverted.len() > 0 {
-        tracing::warn!(
-            records = refused,
-            batch = reverted.len(),
-            "some replayed dead letters could not be sent or were dead-lettered again"
-        );
-    }
-    mark_sent(store, keys, &sent, &reverted).await
-}
-
-/// Sets the republished dead letters in `sent` to `underway`, and returns those in `reverted` to their state before the replay.
-/// It updates only dead letters unchanged since they were read, because one may have been processed and marked for replay again
-/// meanwhile.
-async fn mark_sent(store: &Store, keys: &Keys, sent: &[&MarkedDeadLetter], reverted: &[&MarkedDeadLetter]) -> Result<(), Error> {
     if !reverted.is_empty() {
+        tracing::warn!(records = reverted.len(), "some dead letters cannot be replayed, because their body is unreadable");
         let mut tx = store.begin().await?;
-        revert_replay(&mut tx, Some(keys), Unmark::Unchanged(reverted)).await?;
+        revert_replay(&mut tx, Some(keys), Unmark::Unchanged(&reverted)).await?;
         tx.commit().await?;
     }
+    if sendable.is_empty() { Ok(()) } else { send(outbox, store, sendable).await }
+}
+
+/// Sets dead letters to `underway` and adds their messages to the outbox, in one transaction. Skips those that have changed since
+/// they were read, for example because an operator stopped the replay.
+async fn send(outbox: &Outbox, store: &Store, mut sendable: Vec<(&MarkedDeadLetter, Message)>) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    let published = repository::mark_underway(&mut tx, sent).await?.into_iter().map(|receiver| (receiver, 1));
-    outstanding::add(&mut tx, &published.collect::<Vec<_>>()).await?;
+    let marked = repository::mark_underway(&mut tx, &sendable.iter().map(|(row, _)| *row).collect::<Vec<_>>()).await?;
+    sendable.retain(|(row, _)| marked.contains(&row.id));
+    let (sent, messages): (Vec<_>, Vec<_>) = sendable.into_iter().unzip();
+    outbox.push(&mut tx, &messages).await?;
     tx.commit().await?;
     for stage in [Stage::Route, Stage::Deliver] {
         record::replayed(stage, sent.iter().filter(|row| row.stage == stage.as_str()).count());

@@ -3,7 +3,7 @@
 //!
 //! All writers lock the rows in the order of their occurrences, to avoid deadlocks on PostgreSQL.
 //!
-//! This file owns `arrival` and the other tables with rows for each record: `push_counted`, `unrouted` and `person_event`.
+//! This file owns `arrival` and the other tables with rows for each record: `push_counted` and `person_event`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +19,8 @@ pub type Change<'a, R = Value> = (&'a Event<R>, (i64, i64));
 /// Adds each change's `(open, parked)` amounts to its record's reconciliation counters of unfinished and dead-lettered
 /// deliveries. Call it once per transaction.
 ///
-/// The router publishes before it commits, so a record's row may not exist yet. It is then created here, and the router adds
-/// its own counts later.
+/// A record's row may not exist, for example if a router of version 0.2 published its deliveries and stopped before its commit.
+/// The row is then created here, and the router adds its own counts later.
 pub async fn add<R: Sync>(tx: &mut Tx, changes: &[Change<'_, R>]) -> Result<(), Error> {
     // Sort and sum per record, because an upsert must not touch a row twice.
     let mut sums: BTreeMap<&str, (&Event<R>, i64, i64)> = BTreeMap::new();
@@ -214,31 +214,6 @@ pub(crate) async fn delete_counted_pushes(tx: &mut Tx, occurrences: &BTreeSet<St
     tx.put("DELETE FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})", [Arg::rows(occurrences)]).await
 }
 
-const SAVE_TO_OUTBOX: &str = "INSERT INTO unrouted (occurrence, place, at, sealed) \
-                    SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), $2, value ->> 2 FROM {rows} WHERE true ON CONFLICT DO NOTHING";
-
-/// Messages for the outbox `unrouted`.
-#[derive(Default)]
-pub(crate) struct OutboxPage(Rows);
-
-impl OutboxPage {
-    pub fn push(&mut self, occurrence: &Occurrence, ordinal: i64, encrypted: &str) {
-        self.0.push((occurrence, ordinal, encrypted));
-    }
-
-    /// Inserts this page's messages, in the caller's transaction, into the outbox from which unrouted records are republished.
-    /// `at` is their publish time in Unix milliseconds. Messages already there are skipped.
-    pub async fn save_in(self, tx: &mut Tx, at: i64) -> Result<(), Error> {
-        tx.execute(SAVE_TO_OUTBOX, &[self.0.into(), at.into()]).await.map(drop)
-    }
-
-    /// Inserts this page's messages, in a transaction of their own, into the outbox from which unrouted records are
-    /// republished. `at` is their publish time in Unix milliseconds. Messages already there are skipped.
-    pub async fn save(self, store: &Store, at: i64) -> Result<(), Error> {
-        store.write(SAVE_TO_OUTBOX, &[self.0.into(), at.into()]).await.map(drop)
-    }
-}
-
 /// Indexes events under persons, given `(person key, event ID)` pairs, where a person key is the hub's ID of a person. Returns
 /// the event IDs of the pairs that were new. Rows are inserted in sorted order, so that two batches cannot deadlock.
 ///
@@ -327,67 +302,6 @@ pub(crate) async fn mentions_of_persons(store: &Store, person_keys: &[String]) -
     Ok(rows.iter().map(|row| Mention { event_id: row.text(0), person_key: row.text(1) }).collect())
 }
 
-/// Sets the reconciliation outcome of these `occurrences` (appearances of records at their source) to `superseded`, except for
-/// those with an unfinished delivery.
-pub async fn mark_superseded_if_closed(tx: &mut Tx, occurrences: &[&str]) -> Result<(), Error> {
-    let sql = "UPDATE arrival SET state = 'superseded' WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND open = 0";
-    let rows: Value = occurrences.iter().map(|occurrence| json!([occurrence])).collect();
-    tx.execute(sql, &[(&rows).into()]).await.map(drop)
-}
-
-/// Returns up to `limit` occurrence IDs of outbox messages that a router has since processed and that need no republishing, in
-/// ID order after `after`.
-pub async fn routed_outbox_occurrences(store: &Store, after: &str, limit: i64) -> Result<Vec<String>, Error> {
-    let sql = "SELECT u.occurrence FROM unrouted u WHERE u.occurrence > $1 \
-               AND (SELECT a.state FROM arrival a WHERE a.occurrence = u.occurrence) <> 'early' ORDER BY u.occurrence LIMIT $2";
-    let rows = store.read(sql, &[after.into(), limit.into()]).await?;
-    Ok(rows.iter().map(|row| row.text(0)).collect())
-}
-
-/// Returns whether the outbox of records awaiting routing has a message that was last published before `before` (Unix
-/// milliseconds).
-pub async fn outbox_has_before(store: &Store, before: i64) -> Result<bool, Error> {
-    let sql = "SELECT at FROM unrouted WHERE at < $1 LIMIT 1";
-    Ok(!store.read(sql, &[before.into()]).await?.is_empty())
-}
-
-/// Deletes the messages with these occurrence IDs from the outbox of records awaiting routing.
-pub async fn delete_from_outbox(store: &Store, occurrences: &[String]) -> Result<(), Error> {
-    let sql = "DELETE FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-    if !occurrences.is_empty() {
-        store.write(sql, &[Arg::rows(occurrences)]).await?;
-    }
-    Ok(())
-}
-
-/// Returns the occurrence IDs of up to `limit` messages in the outbox of records awaiting routing that were last published
-/// before `before` (Unix milliseconds), in their original order.
-pub async fn outbox_occurrences_before(store: &Store, before: i64, limit: i64) -> Result<Vec<String>, Error> {
-    let sql = "SELECT occurrence FROM unrouted WHERE at < $1 ORDER BY place LIMIT $2";
-    let rows = store.read(sql, &[before.into(), limit.into()]).await?;
-    Ok(rows.iter().map(|row| row.text(0)).collect())
-}
-
-/// Sets the last publish time of the outbox messages with these occurrence IDs to `at` (Unix milliseconds).
-pub async fn mark_republished(store: &Store, occurrences: &[String], at: i64) -> Result<(), Error> {
-    let sql = "UPDATE unrouted SET at = $2 WHERE occurrence IN (SELECT value ->> 0 FROM {rows})";
-    store.write(sql, &[Arg::rows(occurrences), at.into()]).await.map(drop)
-}
-
-/// A message in the outbox of records that no router has counted.
-pub struct OutboxMessage {
-    pub occurrence: String,
-    /// The encrypted body.
-    pub sealed: String,
-}
-
-/// Loads the encrypted messages with these occurrence IDs from the outbox of records awaiting routing, in their original order.
-pub async fn outbox_messages(store: &Store, occurrences: &[String]) -> Result<Vec<OutboxMessage>, Error> {
-    let sql = "SELECT occurrence, sealed FROM unrouted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) ORDER BY place";
-    let rows = store.read(sql, &[Arg::rows(occurrences)]).await?;
-    Ok(rows.iter().map(|row| OutboxMessage { occurrence: row.text(0), sealed: row.text(1) }).collect())
-}
-
 /// An event that is filed under a person key.
 pub struct PersonEvent {
     pub person_key: String,
@@ -404,12 +318,6 @@ pub struct MarkedMention<'a> {
     pub marks: String,
 }
 
-/// A person key that an event was sent under.
-pub struct SentUnder<'a> {
-    pub person: &'a str,
-    pub event: &'a str,
-}
-
 /// Adds each of `mentions` to the person-to-event index. If the pair of person and event already exists, only its `marks` are
 /// replaced. These identify the source records that link the event to the person. `mentions` must be sorted.
 ///
@@ -423,17 +331,6 @@ pub async fn upsert_mentions(tx: &mut Tx, mentions: &[MarkedMention<'_>]) -> Res
          WHERE true ON CONFLICT (person_key, event_id) DO UPDATE SET records = excluded.records \
          WHERE person_event.records <> excluded.records";
     tx.put(sql, [Arg::rows(mentions.iter().map(|mention| (mention.person, mention.event, &mention.marks)))]).await
-}
-
-/// Adds each event in `sent` to the person-to-event index under a former person ID: one that partners were sent, but that the
-/// event no longer refers to. Such an index row lists no source records. Existing rows are unchanged.
-///
-/// # Errors
-/// The database failed.
-pub async fn record_sent_under(tx: &mut Tx, sent: &[SentUnder<'_>]) -> Result<(), Error> {
-    let sql = "INSERT INTO person_event (person_key, event_id, records) SELECT value ->> 0, value ->> 1, '' FROM {rows} \
-         WHERE true ON CONFLICT DO NOTHING";
-    tx.put(sql, [Arg::rows(sent.iter().map(|one| (one.person, one.event)))]).await
 }
 
 /// Returns the events that still refer to the persons in `keys` (one hub person ID per row), each with the marks that identify

@@ -195,12 +195,6 @@ pub async fn submitted_by_system(store: &Store) -> Result<Vec<(String, i64)>, Er
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Returns the earliest reconciliation day that has an open or parked record, if any.
-pub async fn oldest_unsettled_day(store: &Store) -> Result<Option<String>, Error> {
-    let sql = "SELECT MIN(bookdate) FROM (SELECT bookdate FROM tally WHERE what IN ('open', 'parked') GROUP BY bookdate HAVING SUM(records) > 0) AS days";
-    Ok(store.read(sql, &[]).await?.first().and_then(|row| row.optional_text(0)))
-}
-
 /// Returns the latest reconciliation day (`yyyy-mm-dd`) on which any source system submitted records, or `None` if none has.
 ///
 /// # Errors

@@ -435,14 +435,6 @@ pub async fn total_entries(store: &Store) -> Result<i64, Error> {
     Ok(store.read(sql, &[]).await?.first().map_or(0, |row| row.int(0)))
 }
 
-/// Returns the name and last sequence number of each audit ledger chain that may contain routing entries. The `deliver.*` and
-/// `adapter.*` chains contain none.
-pub async fn routing_chain_heads(store: &Store) -> Result<Vec<(String, i64)>, Error> {
-    let sql = "SELECT chain, seq FROM ledger_head WHERE chain NOT LIKE 'deliver.%' AND chain NOT LIKE 'adapter.%' ORDER BY chain";
-    let rows = store.read(sql, &[]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
-}
-
 /// Returns the JSON bodies of the audit ledger's `decided` entries (decisions made by users) with this event ID, newest first.
 ///
 /// # Errors

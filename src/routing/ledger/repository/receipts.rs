@@ -1,4 +1,4 @@
-//! Deliveries to receivers: the tables `receipt` and `owed`, and the dead letters that a trace shows.
+//! Deliveries to receivers: the table `receipt`, and the dead letters that a trace shows.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -107,49 +107,6 @@ pub(crate) async fn delete(tx: &mut Tx, deliveries: Vec<&DeliveryId>) -> Result<
     tx.put("DELETE FROM receipt WHERE delivery_id IN (SELECT value ->> 0 FROM {rows})", [Arg::rows(deliveries)]).await
 }
 
-/// Adds the signed amounts in `sums`, by partner, to the counts of deliveries that are dispatched but not finished. Each is
-/// inserted as a new row, and a partner's count is the sum of its rows.
-pub(crate) async fn add_outstanding(tx: &mut Tx, sums: &BTreeMap<&str, i64>) -> Result<(), Error> {
-    let rows: Value = sums.iter().map(|(subscription, messages)| json!([subscription, messages])).collect();
-    let sql = "INSERT INTO owed (subscription, messages) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows}";
-    tx.put(sql, [(&rows).into()]).await
-}
-
-/// Deletes all rows of the partners' counts of unfinished deliveries, and returns each as (partner, signed amount), so that the
-/// caller can store their sums.
-pub(crate) async fn take_outstanding(tx: &mut Tx) -> Result<Vec<(String, i64)>, Error> {
-    let rows = tx.read("DELETE FROM owed RETURNING subscription, messages", &[]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
-}
-
-/// Deletes the rows with negative amounts from these partners' counts of unfinished deliveries.
-pub(crate) async fn delete_negative_outstanding(tx: &mut Tx, receivers: &[&String]) -> Result<(), Error> {
-    let sql = "DELETE FROM owed WHERE messages < 0 AND subscription IN (SELECT value ->> 0 FROM {rows})";
-    tx.execute(sql, &[Arg::rows(receivers)]).await.map(drop)
-}
-
-/// Returns the partners that have deliveries which were dispatched but are not yet finished.
-///
-/// # Errors
-/// The database failed.
-pub async fn receivers_with_outstanding(store: &Store) -> Result<Vec<String>, Error> {
-    let rows = store.read("SELECT subscription FROM owed GROUP BY subscription HAVING SUM(messages) > 0", &[]).await?;
-    Ok(rows.iter().map(|row| row.text(0)).collect())
-}
-
-/// Returns whether some records in flight are missing from the per-partner counts of unfinished deliveries. That is so if
-/// reconciliation shows more records in flight than those counts add up to. Such records date from database format 1, which
-/// kept no per-partner counts.
-///
-/// # Errors
-/// The database failed.
-pub async fn some_are_uncounted(store: &Store) -> Result<bool, Error> {
-    let sql = "SELECT (SELECT COALESCE(CAST(SUM(records) AS BIGINT), 0) FROM tally WHERE what = 'open'), \
-               (SELECT COALESCE(CAST(SUM(total) AS BIGINT), 0) FROM (SELECT SUM(messages) AS total FROM owed GROUP BY subscription) AS sums \
-               WHERE total > 0)";
-    Ok(store.read(sql, &[]).await?.first().is_some_and(|row| row.int(0) > row.int(1)))
-}
-
 /// A dead letter as a step in the history of its record.
 pub(crate) struct TracedDeadLetter {
     pub id: String,
@@ -201,11 +158,4 @@ pub(crate) async fn dead_deliveries(store: &Store) -> Result<Vec<DeadDelivery>, 
         .iter()
         .map(|row| DeadDelivery { event_id: row.text(0), occurrence: row.text(1), subscription: row.text(2) })
         .collect())
-}
-
-/// Returns, by partner, the number of deliveries that were dispatched but are not yet finished. Partners with none are omitted.
-pub async fn outstanding_by_receiver(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
-    let sql = "SELECT subscription, CAST(SUM(messages) AS BIGINT) FROM owed GROUP BY subscription HAVING SUM(messages) > 0";
-    let rows = store.read(sql, &[]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }

@@ -465,31 +465,6 @@ pub(crate) async fn has_open_backfill(tx: &mut Tx) -> Result<bool, Error> {
     Ok(!tx.read("SELECT id FROM backfill WHERE state = 'open' LIMIT 1", &[]).await?.is_empty())
 }
 
-/// The latest version of a record, according to the version check.
-pub struct LatestObjectVersion {
-    pub object_id: String,
-    pub event_id: String,
-    pub sequence: i64,
-    pub is_deleted: bool,
-}
-
-/// Returns the event id, version number and deletion status of the latest version of each of these record ids. Unknown records
-/// are omitted.
-pub async fn object_versions(store: &Store, objects: &[String]) -> Result<Vec<LatestObjectVersion>, Error> {
-    let sql = "SELECT object_id, event_id, sequence, said FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-    let ids: Value = objects.iter().map(|object| json!([object])).collect();
-    let rows = store.read(sql, &[(&ids).into()]).await?;
-    Ok(rows
-        .iter()
-        .map(|row| LatestObjectVersion {
-            object_id: row.text(0),
-            event_id: row.text(1),
-            sequence: row.int(2),
-            is_deleted: row.str(3).starts_with("delete:"),
-        })
-        .collect())
-}
-
 /// The latest version of a record.
 pub struct LastVersion {
     pub is_delete: bool,

@@ -2,16 +2,15 @@
 
 use super::{state_changes::report, test_services};
 use crate::{CommunityServices, list, publish};
-use bus::{Bus, Topology, embedded::EmbeddedBus};
+use ::outbox::Outbox;
 use model::agreements::{Agreements, keys::AgreementKeys};
 
 /// Otherwise the department would miss the changes between the expiry and the renewal of its agreement.
 #[tokio::test]
 async fn notifications_are_held_until_the_agreement_is_renewed() {
     let dir = tempfile::tempdir().unwrap();
-    let (renewed, bus) = (test_services(dir.path()).await, EmbeddedBus::open(&dir.path().join("bus")).unwrap());
-    let subscriptions = renewed.agreements.partners().iter().map(|partner| partner.slug.as_str().into()).collect();
-    bus.declare(&Topology { partitions: 1, subscriptions }).await.unwrap();
+    let renewed = test_services(dir.path()).await;
+    let outbox = Outbox::new(renewed.store.clone(), renewed.keys.clone(), 1);
     report(&renewed, &[("ACCEPTED", 3)]).await;
     let file = dir.path().join("partners/dept-hrss.toml");
     let ended = std::fs::read_to_string(&file).unwrap().replace("valid_to = ", "valid_to = \"2017-12-31\" # ");
@@ -19,7 +18,7 @@ async fn notifications_are_held_until_the_agreement_is_renewed() {
     let agreements = Agreements::load(&dir.path().join("partners"), &AgreementKeys::new([7; 32])).unwrap().into();
     for (services, state) in [(CommunityServices { agreements, ..renewed.clone() }, "held"), (renewed, "sent")] {
         publish::release_held(&services).await.unwrap();
-        publish::publish_due(bus.as_ref(), &services).await.unwrap();
+        publish::publish_due(&outbox, &services).await.unwrap();
         let states = services.store.read("SELECT state FROM service_telling WHERE partner = 'dept-hrss'", &[]).await.unwrap();
         assert_eq!(states.iter().map(|row| row.str(0)).collect::<Vec<_>>(), [state]);
     }

@@ -1,9 +1,7 @@
 //! Publishes each settlement, and each later change of its state, as a `medical-settlement` record into the normal pipeline.
 //!
-//! The settlement table acts as an outbox: a row is published once its `told` column matches its current state. Event IDs,
-//! sequences and booking dates derive from the row, so events republished after a crash are deduplicated.
-
-use std::sync::Arc;
+//! A row is published once its `told` column matches its current state. That column changes in the transaction that adds the
+//! record to the outbox. A hospital's request therefore does not wait for the record to be built.
 
 use futures_util::future::BoxFuture;
 use serde_json::{Value, json};
@@ -11,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::yuan;
 use crate::repository::settlements::{self, UnpublishedSettlement};
-use bus::{Bus, Confirm, Message};
+use bus::Message;
 use db::{Error, Store};
 use ledger::source_counts;
 use model::{
@@ -23,6 +21,7 @@ use model::{
         id::{digest, unlike_numbers},
     },
 };
+use outbox::Outbox;
 use settings::keys::Keys;
 
 /// The source system name of settlement records.
@@ -33,10 +32,10 @@ const PAGE: u16 = 512;
 const WIDTHS: [(&str, usize); 4] = [("idem_key", 60), ("visit_no", 30), ("clearing_no", 40), ("policy_version", 40)];
 
 /// Publishes new and changed settlements to the router as `medical-settlement` records until cancelled.
-pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+pub fn run(outbox: Outbox, store: Store, keys: Keys, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !cancel.is_cancelled() {
-            match publish_batch(bus.as_ref(), &store, &keys).await {
+            match publish_batch(&outbox, &store, &keys).await {
                 Ok(published) if published >= usize::from(PAGE) => continue,
                 Ok(_) => {}
                 Err(error) => tracing::warn!(%error, "cannot publish settlements, retrying"),
@@ -50,19 +49,15 @@ pub fn run(bus: Arc<dyn Bus>, store: Store, keys: Keys, cancel: CancellationToke
 /// their number.
 ///
 /// # Errors
-/// The database failed, no row can be decrypted, or the bus did not confirm. No row is marked as published then.
-pub async fn publish_batch(bus: &dyn Bus, store: &Store, keys: &Keys) -> Result<usize, Error> {
+/// The database failed, or no row can be decrypted. No row is marked as published then.
+pub async fn publish_batch(outbox: &Outbox, store: &Store, keys: &Keys) -> Result<usize, Error> {
     let rows = load_unpublished(store, keys).await?;
     if rows.is_empty() {
         return Ok(0);
     }
     let hash = KeyedHash::new(&keys.hmac);
     let events: Vec<Event> = rows.iter().filter_map(|row| event(row, &hash)).collect();
-    let messages: Vec<Message> = events.iter().map(Message::record).collect();
-    if bus.publish(messages).await.iter().any(|confirm| *confirm != Confirm::Stored) {
-        return Err(Error::Unreachable("the message bus did not confirm the settlements".to_owned()));
-    }
-    mark_published(store, keys, &rows, events).await?;
+    mark_published(outbox, store, &rows, events).await?;
     Ok(rows.len())
 }
 
@@ -78,12 +73,18 @@ async fn load_unpublished(store: &Store, keys: &Keys) -> Result<Vec<UnpublishedS
 }
 
 /// Marks the settlements `rows` as published. In the same transaction, adds their `sent` events to the reconciliation totals
-/// and to the outbox of records awaiting routing. Skips rows that another process has marked since they were read.
-async fn mark_published(store: &Store, keys: &Keys, rows: &[UnpublishedSettlement], mut sent: Vec<Event>) -> Result<(), Error> {
+/// and to the outbox. Skips rows that another process has marked since they were read.
+async fn mark_published(
+    outbox: &Outbox,
+    store: &Store,
+    rows: &[UnpublishedSettlement],
+    mut sent: Vec<Event>,
+) -> Result<(), Error> {
     let mut tx = store.begin().await?;
     let marked = settlements::mark_published(&mut tx, rows).await?;
     sent.retain(|event| marked.contains(&event.subject));
-    source_counts::count_and_save(&mut tx, keys, &sent).await?;
+    source_counts::count(&mut tx, &sent).await?;
+    outbox.push(&mut tx, &sent.iter().map(Message::record).collect::<Vec<_>>()).await?;
     tx.commit().await
 }
 
@@ -186,6 +187,8 @@ fn shorten_to_schema(record: &mut Value) -> Vec<Quality> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
 
     #[test]

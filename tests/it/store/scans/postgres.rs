@@ -9,12 +9,15 @@ use super::{Db, LOW_CARDINALITY, SMALL, all_statements, is_listed, may_be_scanne
 const BOUNDED: &[(&str, &str)] = &[
     ("FROM identity_event e CROSS JOIN service_matter m", "service_matter"),
     ("FROM latest WHERE records > 0 AND records < $1", "latest"),
+    ("-acknowledged FROM outbox WHERE acknowledged > 0", "outbox"),
 ];
 
 /// Further statements with tables that they may scan.
 const ALLOWED_SCANS: &[(&str, &str)] = &[
     // Runs before the ledger is archived, and scans only if there are very many parked records.
     ("WHERE parked > 0 AND open > parked", "arrival"),
+    // Runs once, at the end of a move from SQLite.
+    ("SELECT setval(", "outbox"),
 ];
 
 const SETTINGS: [&str; 6] = [
