@@ -66,6 +66,7 @@ class Hub:
                 [PROGRAM, "demo", "--persons", PERSONS, "--seed", "5", "--data", str(self.data)],
                 stdout=log, stderr=subprocess.STDOUT, env=environment,
             )
+        self.deadline = time.time() + 1200
         self.address = self.listening()
         return self
 
@@ -93,11 +94,10 @@ class Hub:
     def tail(self):
         return self.log.read_text(errors="replace")[-3000:]
 
-    def settled(self, limit=600):
-        """Waits until everything is delivered."""
-        until = time.time() + limit
+    def settled(self):
+        """Waits until everything is delivered. All cases share one deadline, so that a stuck demo fails the suite once."""
         while "The hub keeps running" not in self.log.read_text(errors="replace"):
-            assert self.process.poll() is None and time.time() < until, self.tail()
+            assert self.process.poll() is None and time.time() < self.deadline, self.tail()
             time.sleep(0.2)
 
     def run(self, *arguments, stdin=None, good=True):

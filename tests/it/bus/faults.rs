@@ -129,8 +129,7 @@ async fn killed_broker_loses_no_confirmed_message(broker: &Broker) {
     let traffic = Traffic::start(connect(broker).await).await;
     // Records wait in a queue that nobody consumes.
     publish_all(&*traffic.bus, records("case:1", 0..100)).await;
-    // RabbitMQ writes the directory of its quorum queues late: one killed right after a queue was declared loses the queue.
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    broker.sync().await;
     broker.kill().await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     broker.start().await;

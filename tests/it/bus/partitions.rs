@@ -127,6 +127,7 @@ async fn a_key_keeps_its_partition_across_a_broker_restart() {
     let bus = RabbitBus::connect(options(broker.url())).await.unwrap();
     bus.leave_hash_ring(&topology()).await.unwrap();
     bus.declare(&topology()).await.unwrap();
+    broker.sync().await;
     publish_as_hub(&*bus, 1).await;
     broker.kill().await;
     broker.start().await;

@@ -26,7 +26,7 @@ use crate::support::{
 };
 
 /// Timeout for a node to rejoin, the hub to be ready or records to flow. All nodes share one machine.
-const LIMIT: Duration = Duration::from_secs(90);
+const LIMIT: Duration = Duration::from_secs(180);
 
 fn rounds() -> usize {
     std::env::var("CIVILHUB_FAILOVERS").ok().and_then(|text| text.parse().ok()).unwrap_or(1)

@@ -152,8 +152,7 @@ async fn hub_survives_broker_failures() {
 
 async fn a_hub_survives_its_broker_being_killed(broker: &Broker, province: &Arc<Province>) {
     let fixture = LoadedHub::start(province, broker.url(), Postgres::for_store().await).await;
-    // RabbitMQ writes the directory of its quorum queues late: one killed right after a queue was declared loses the queue.
-    sleep(Duration::from_secs(3)).await;
+    broker.sync().await;
     broker.kill().await;
     sleep(Duration::from_secs(2)).await;
     broker.start().await;

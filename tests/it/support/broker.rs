@@ -63,6 +63,11 @@ impl Broker {
         (broker, format!("amqps://guest:guest@127.0.0.1:{port}/%2f"))
     }
 
+    /// Makes the broker flush its directory of quorum queues. Otherwise it loses a queue that was declared just before a kill.
+    pub async fn sync(&self) {
+        self.ctl(&["eval", "[dets:sync(Table) || Table <- dets:all()], ok."]).await;
+    }
+
     /// Kills the broker with SIGKILL.
     pub async fn kill(&self) {
         signal("-KILL", &self.process().await).await;

@@ -150,7 +150,12 @@ impl Site {
     /// Puts the database into the state of version 0.2, which did not store subject schemes.
     pub async fn forget_subject_schemes(&self) {
         let store = self.db.open().await;
-        for sql in ["DROP TABLE subject_scheme", "DELETE FROM _sqlx_migrations WHERE version = 1310"] {
+        // The migration that is repeated reads `owed`, which a later one drops.
+        for sql in [
+            "DROP TABLE subject_scheme",
+            "CREATE TABLE owed (subscription TEXT)",
+            "DELETE FROM _sqlx_migrations WHERE version = 1310",
+        ] {
             store.write(sql, &[]).await.unwrap();
         }
         store.close().await;
