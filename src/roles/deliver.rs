@@ -7,11 +7,11 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     RunningHub,
-    receivers::{lake_target, target, with_batches, worker},
+    receivers::{lake_worker, target, with_batches, worker},
 };
 use control::ControlView;
 use errors::{Fault, Faults};
-use lake::{LakeOptions, LakeTarget};
+use lake::LakeOptions;
 use leases::Priority;
 use model::{
     agreements::partner::{Partner, Transport},
@@ -24,43 +24,45 @@ use targets::file::FileTarget;
 
 /// The delay before a partner's targets are built again after a failure.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-
-fn partner_lease(slug: &str) -> String {
-    format!("partner.{slug}")
-}
+const RETENTION_LEASE: &str = "job.retention";
 
 impl RunningHub {
     /// Starts a delivery worker for each partner, plus retention and data lake maintenance. A partner with an invalid
     /// URL or keys is skipped, but a lake error fails the call.
     pub(super) async fn start_deliver(&mut self) -> Result<(), Vec<Fault>> {
         let (hub, bulk) = (Arc::clone(&self.hub), self.bulk.handle.clone());
-        // Maintenance runs with the writer of the lake, which knows the current state of the tables.
-        let mut maintenance_lease = "job.retention".to_owned();
         for partner in hub.agreements.partners() {
-            let (slug, control) = (partner.slug.clone(), self.control.clone());
-            let lake = if matches!(partner.transport, Transport::Lake) {
-                let lake = Arc::new(Box::pin(hub.lake(LakeOptions::default())).await.map_err(|fault| vec![fault])?);
-                self.lakes.push(Arc::clone(&lake));
-                maintenance_lease = partner_lease(&slug);
-                Some(lake)
+            if matches!(partner.transport, Transport::Lake) {
+                Box::pin(self.start_lake(partner)).await.map_err(|fault| vec![fault])?;
             } else if let Err(errors) = target(&hub, partner).await {
                 // The partner's deliveries wait in its queue.
-                tracing::error!(subscription = slug, error = %Faults(errors), "skipping a partner: its URL or keys are invalid");
-                continue;
+                tracing::error!(subscription = partner.slug, error = %Faults(errors), "skipping a partner: its URL or keys are invalid");
             } else {
-                None
-            };
-            let delivery = PartnerDelivery { slug, lake, control };
-            self.spawn_leased(&bulk, &partner_lease(&partner.slug), Priority::Normal, move |hub, cancel| {
-                delivery.clone().run(hub, cancel)
-            });
+                let delivery = PartnerDelivery { slug: partner.slug.clone(), control: self.control.clone() };
+                self.spawn_leased(&bulk, &format!("partner.{}", partner.slug), Priority::Normal, move |hub, cancel| {
+                    delivery.clone().run(hub, cancel)
+                });
+            }
         }
         let (measured, lakes) = (self.lakes.clone(), self.lakes.clone());
-        self.spawn_leased(&bulk, &maintenance_lease, Priority::Normal, move |hub, cancel| {
+        self.spawn_leased(&bulk, RETENTION_LEASE, Priority::Normal, move |hub, cancel| {
             retention::run(hub, measured.clone(), cancel)
         });
-        self.spawn_leased(&bulk, &maintenance_lease, Priority::Normal, move |hub, cancel| {
+        self.spawn_leased(&bulk, RETENTION_LEASE, Priority::Normal, move |hub, cancel| {
             maintenance::run(lakes.clone(), hub.store.clone(), cancel)
+        });
+        Ok(())
+    }
+
+    /// Opens the lake, and runs one worker for all the shards of its tables that this process holds.
+    async fn start_lake(&mut self, partner: &Partner) -> Result<(), Fault> {
+        let lake = Arc::new(self.hub.lake(LakeOptions::default()).await?);
+        self.lakes.push(Arc::clone(&lake));
+        let (partner, control) = (partner.clone(), self.control.clone());
+        let leases: Vec<String> = (0..bus::SHARDS).map(|shard| format!("lake.{shard}")).collect();
+        self.spawn_shared(&self.bulk.handle.clone(), &leases, move |hub, held, cancel| {
+            let shards: Vec<u16> = held.iter().filter_map(|index| u16::try_from(*index).ok()).collect();
+            lake_worker(&hub, &partner, &lake, &shards, control.clone()).run(cancel)
         });
         Ok(())
     }
@@ -70,7 +72,6 @@ impl RunningHub {
 #[derive(Clone)]
 struct PartnerDelivery {
     slug: String,
-    lake: Option<Arc<LakeTarget>>,
     control: ControlView,
 }
 
@@ -90,17 +91,13 @@ impl PartnerDelivery {
     }
 
     /// Returns the partner's delivery worker, the task that serves its resend requests, and the listener on the folder of a file
-    /// partner. Resends use their own target, with half the rate limit, so that they do not wait behind the queue. The data
-    /// lake has only a worker.
+    /// partner. Resends use their own target, with half the rate limit, so that they do not wait behind the queue.
     async fn loops(
         &self,
         hub: &Arc<Hub>,
         partner: &Partner,
         cancel: &CancellationToken,
     ) -> Result<Vec<BoxFuture<'static, ()>>, Vec<Fault>> {
-        if let Some(lake) = &self.lake {
-            return Ok(vec![worker(hub, partner, lake_target(hub, lake), self.control.clone()).run(cancel.clone())]);
-        }
         let live = worker(hub, partner, target(hub, partner).await?, self.control.clone());
         let (resend_target, _) = target(hub, partner).await?;
         let resends = Arc::new(with_batches(hub, partner, live.lane.second_lane(resend_target), "resend"));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, future::BoxFuture};
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
@@ -41,23 +41,37 @@ impl RunningHub {
     ) where
         F: Future<Output = ()> + Send + 'static,
     {
-        let holding = self.leases.hold(lease, priority, self.cancel.clone(), under_lease(&self.hub, begin));
+        let mut work = under_lease(&self.hub, move |hub, _, cancel| begin(hub, cancel));
+        self.tasks
+            .spawn_on(self.leases.hold(lease, priority, self.cancel.clone(), move |lease| work(Vec::new(), lease)), runtime);
+    }
+
+    /// Like [`Self::spawn_leased`], but runs one loop for this process's share of `leases`, and passes their indexes.
+    pub(super) fn spawn_shared<F>(
+        &mut self,
+        runtime: &Handle,
+        leases: &[String],
+        begin: impl Fn(Arc<Hub>, &[usize], CancellationToken) -> F + Send + Sync + 'static,
+    ) where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let holding = self.leases.hold_share(leases, Priority::Normal, self.cancel.clone(), under_lease(&self.hub, begin));
         self.tasks.spawn_on(holding, runtime);
     }
 }
 
-/// Adapts a background loop for [`Leases::hold`].
+/// Adapts a background loop for [`Leases::hold_share`].
 fn under_lease<B, F>(
     hub: &Arc<Hub>,
     begin: B,
-) -> impl FnMut(Lease) -> futures_util::future::BoxFuture<'static, ()> + Send + 'static + use<B, F>
+) -> impl FnMut(Vec<usize>, Lease) -> BoxFuture<'static, ()> + Send + 'static + use<B, F>
 where
-    B: Fn(Arc<Hub>, CancellationToken) -> F + Send + Sync + 'static,
+    B: Fn(Arc<Hub>, &[usize], CancellationToken) -> F + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
     let (hub, begin) = (Arc::clone(hub), Arc::new(begin));
-    move |lease| {
+    move |held, lease| {
         let (hub, begin) = (Arc::new(hub.with_store(lease.store)), Arc::clone(&begin));
-        restart::run(lease.cancel, move |cancel| begin(Arc::clone(&hub), cancel)).boxed()
+        restart::run(lease.cancel, move |cancel| begin(Arc::clone(&hub), &held, cancel)).boxed()
     }
 }

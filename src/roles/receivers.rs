@@ -1,6 +1,6 @@
 //! Builds each partner's delivery worker, and the target for its configured transport.
 
-use std::{sync::Arc, time::Duration};
+use std::{num::NonZeroU32, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 
@@ -44,6 +44,23 @@ pub(super) fn worker(
     }
 }
 
+/// Returns the worker that writes these shards of the lake's tables. It gets their share of the partner's rate limit.
+pub(super) fn lake_worker(
+    hub: &Arc<Hub>,
+    partner: &Partner,
+    lake: &Arc<LakeTarget>,
+    shards: &[u16],
+    control: ControlView,
+) -> Worker {
+    let share = |rate: NonZeroU32| {
+        let rate = rate.get() * u32::try_from(shards.len()).unwrap_or(1) / u32::from(bus::SHARDS);
+        NonZeroU32::new(rate).unwrap_or(NonZeroU32::MIN)
+    };
+    let mut partner = partner.clone();
+    partner.rate_per_second = partner.rate_per_second.map(share);
+    Worker { outbox: hub.outbox().reading_shards(shards), ..worker(hub, &partner, lake_target(hub, lake), control) }
+}
+
 /// Creates the lane (the component that sends one partner's deliveries) for `target`, with the partner's rate limit.
 fn lane_to(partner: &Partner, target: Box<dyn Target>) -> Lane {
     let settings = lane::Settings { rate_per_second: partner.rate_per_second, ..lane::Settings::default() };
@@ -60,7 +77,7 @@ pub(super) fn with_batches(hub: &Hub, partner: &Partner, lane: Lane, role: &str)
 }
 
 /// Returns the delivery target for an opened data lake, and the policy for how long to wait for a batch to fill.
-pub(super) fn lake_target(hub: &Hub, lake: &Arc<LakeTarget>) -> (Box<dyn Target>, Linger) {
+fn lake_target(hub: &Hub, lake: &Arc<LakeTarget>) -> (Box<dyn Target>, Linger) {
     let rate_limited = || Linger::rate_limited(Duration::from_secs(1), QUICK_COMMITS, Duration::from_secs(60));
     (Box::new(SharedLakeTarget(Arc::clone(lake))), hub.config.lake.linger.map_or_else(rate_limited, Linger::fixed))
 }

@@ -28,6 +28,7 @@ on_both! {
     acknowledged_messages_stay_gone_after_a_restart
     only_messages_that_may_have_been_attempted_are_flagged
     acknowledgements_roll_back_with_their_transaction
+    each_shard_goes_to_its_consumer_in_order
     unreadable_row_is_not_overtaken
     abandoned_tap_leaves_no_copies
 }
@@ -130,6 +131,27 @@ async fn acknowledgements_roll_back_with_their_transaction(db: Db) {
     }
     outbox.publish(&messages(3..4)).await.unwrap();
     assert_eq!(outbox.depth(&bank()).await.unwrap(), 1);
+}
+
+async fn each_shard_goes_to_its_consumer_in_order(db: Db) {
+    let outbox = open(&db).await.1.sharding(["bank".into()].into_iter());
+    for part in [0..6, 6..12] {
+        let sharded = |(message, shard)| Message { route: Route::Shard("bank".into(), shard), ..message };
+        outbox.publish(&messages(part).into_iter().zip([0, 1, 2, 0, 1, 2]).map(sharded).collect::<Vec<_>>()).await.unwrap();
+    }
+    let consume = |shards: &[u16]| outbox.clone().reading_shards(shards).consume(&bank(), 64);
+    let (mut crashing, mut other) = (consume(&[1]), consume(&[0, 2]));
+    assert_eq!(numbers(&receive(&mut crashing, 4).await), [1, 4, 7, 10]);
+    let received = receive(&mut other, 8).await;
+    assert_eq!(numbers(&received), [0, 3, 2, 5, 6, 9, 8, 11]);
+    assert!(received.iter().all(|one| !one.redelivered), "a running consumer of another shard is not a crash");
+    settle(&mut other, &received, Settle::Ack).await;
+    other.close().await;
+    drop(crashing);
+    assert_eq!(outbox.depth(&bank()).await.unwrap(), 4);
+    let taken_over = receive(&mut outbox.consume(&bank(), 64), 4).await;
+    assert_eq!(numbers(&taken_over), [1, 4, 7, 10]);
+    assert!(taken_over.iter().all(|one| one.redelivered));
 }
 
 /// During a key rotation, a process may lack the keys of a newer one.

@@ -59,6 +59,10 @@ impl Worker {
         let mut tx = self.store.draft();
         orphans::lock_if_followers(&mut tx, &dead_letters).await?;
         let entries: Vec<_> = items.iter().filter_map(|item| self.entry(item)).collect();
+        if self.outbox.is_partial() {
+            // The workers of the other shards write to the same chain.
+            chain.lock(&mut tx).await?;
+        }
         chain.append(&mut tx, &entries).await?;
         let mut changes = self.receipts(&mut tx, items, chain.written()).await?;
         let settled: Vec<&str> = items.iter().filter(|item| decided(item)).map(|item| item.delivery.id.as_str()).collect();
@@ -96,8 +100,7 @@ impl Worker {
     /// record's count of outstanding deliveries by one. `at` is the time of the items' audit log entries, so that billing from
     /// receipts or from the log gives the same result.
     ///
-    /// No receipt can exist yet. A concurrent writer of a receipt would also have advanced the audit log's hash chain, which
-    /// fails this transaction.
+    /// No receipt can exist yet. If a concurrent writer has stored one, this transaction fails.
     async fn receipts<'a>(&self, tx: &mut Tx, items: &'a [Item], at: i64) -> Result<Vec<arrival::Change<'a, RawRecord>>, Error> {
         let delivered: Vec<&Item> = items.iter().filter(|item| item.receipt().is_some()).collect();
         if delivered.is_empty() {

@@ -96,6 +96,12 @@ impl Agreements {
         self.receivers.iter().map(|receiver| receiver.subscription.clone()).collect()
     }
 
+    /// Returns the subscription ids of the partners whose transport is the data lake.
+    pub fn lakes(&self) -> impl Iterator<Item = SubscriptionId> {
+        let lakes = self.partners.iter().filter(|partner| matches!(partner.transport, partner::Transport::Lake));
+        lakes.map(|partner| SubscriptionId::new(partner.slug.as_str()))
+    }
+
     /// Returns the copies of an event that partners receive under the sharing agreements valid on `today`, at most one per
     /// partner, each with only the agreed fields. A backfill event goes only to its target partner.
     pub fn outgoing(&self, event: &Event, today: Date) -> Vec<Outgoing> {

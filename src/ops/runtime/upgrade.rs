@@ -90,7 +90,7 @@ pub(crate) fn run_with_bus<'a>(context: StepContext<'a>, bus: &'a dyn Bus) -> Pe
         if repository::finished_upgrade_steps(store).await?.iter().any(|finished| finished == name) {
             return Ok(());
         }
-        let outbox = Outbox::new(store.clone(), keys.clone(), config.bus.partitions);
+        let outbox = Outbox::new(store.clone(), keys.clone(), config.bus.partitions).sharding(definitions.agreements.lakes());
         run_once(store, name, Box::pin(queues::move_deliveries(store, &outbox, bus, definitions.agreements.subscriptions())))
             .await
     })

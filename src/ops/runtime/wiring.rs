@@ -73,7 +73,8 @@ impl Hub {
 
     /// Returns the outbox, which holds the deliveries and the records that the hub itself creates.
     pub fn outbox(&self) -> Outbox {
-        Outbox::new(self.store.clone(), self.keys.clone(), self.config.bus.partitions).counting(Arc::clone(&self.departures))
+        let outbox = Outbox::new(self.store.clone(), self.keys.clone(), self.config.bus.partitions);
+        outbox.sharding(self.agreements.lakes()).counting(Arc::clone(&self.departures))
     }
 
     /// Builds the hub's router. Production and benchmarks use the same one.

@@ -38,6 +38,7 @@ pub use error::{
     BLOCKED, DAMAGED, Error, FOREIGN, GONE, QUEUE_REFUSES, RAISE_LIMIT, REFUSED, STORAGE, TOO_LARGE, UNREACHABLE, too_large,
 };
 pub use message::{Confirm, Message, Route};
+pub use partition::{SHARDS, shard_of};
 
 /// The partition number of `records.priority`, whose records overtake all others.
 pub const PRIORITY: u16 = u16::MAX;

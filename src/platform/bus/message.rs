@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::{PRIORITY, Queue, partition::partition_of};
+use crate::{PRIORITY, Queue, partition::partition_of, shard_of};
 use model::event::{DeliveryId, Event, PartitionKey, SubscriptionId};
 
 /// Topic prefixes of the datasets that use the partition [`PRIORITY`]. All their records go there, which preserves the
@@ -16,6 +16,8 @@ pub enum Route {
     Records { topic: String, key: PartitionKey },
     /// To `deliver.<subscription>`.
     Deliver(SubscriptionId),
+    /// To `deliver.<subscription>`, and to this shard of it if the queue has shards.
+    Shard(SubscriptionId, u16),
 }
 
 impl Route {
@@ -25,13 +27,18 @@ impl Route {
         Self::Records { topic: event.routing_key(), key: event.partitionkey.clone() }
     }
 
+    /// Returns the route that sends a copy of `event` to one receiver.
+    pub fn of_delivery(to: &SubscriptionId, event: &Event) -> Self {
+        Self::Shard(to.clone(), shard_of(event.dataset_name()))
+    }
+
     /// Returns the destination queue: the partner's queue for a delivery, and for a record the priority partition or the
     /// partition of its key. Returns `None` for a non-priority record if `partitions` is 0.
     pub fn queue(&self, partitions: u16) -> Option<Queue> {
         match self {
             Self::Records { .. } if self.is_priority() => Some(Queue::Records(PRIORITY)),
             Self::Records { key, .. } => partition_of(key.as_str(), partitions).map(Queue::Records),
-            Self::Deliver(subscription) => Some(Queue::Deliver(subscription.clone())),
+            Self::Deliver(subscription) | Self::Shard(subscription, _) => Some(Queue::Deliver(subscription.clone())),
         }
     }
 
@@ -58,7 +65,7 @@ impl Message {
 
     /// Builds the message that carries a copy of an event to one receiver.
     pub fn delivery(to: &SubscriptionId, id: &DeliveryId, copy: &Event) -> Self {
-        Self { route: Route::Deliver(to.clone()), id: id.as_str().to_owned(), body: copy.to_bytes().into() }
+        Self { route: Route::of_delivery(to, copy), id: id.as_str().to_owned(), body: copy.to_bytes().into() }
     }
 }
 

@@ -1,4 +1,12 @@
-//! Chooses the partition of a key, in the same way for both backends.
+//! Chooses the partition of a key, in the same way for both backends, and the shard of a dataset.
+
+/// The number of shards of a delivery queue that several processes can share. Changing it would reorder waiting deliveries.
+pub const SHARDS: u16 = 12;
+
+/// Returns the shard that carries all deliveries of a dataset.
+pub fn shard_of(dataset: &str) -> u16 {
+    partition_of(dataset, SHARDS).unwrap_or_default()
+}
 
 /// Returns the partition of a key: its 64-bit FNV-1a hash modulo the partition count. Returns `None` for zero partitions.
 ///

@@ -13,16 +13,19 @@ mod machine;
 mod repository;
 mod slots;
 
-use std::{pin::pin, sync::Arc};
+use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, select_all},
+};
 use tokio_util::sync::CancellationToken;
 
 pub use assignment::Priority;
 use coordinator::Coordinator;
 use db::{Fence, Store, process::Process};
 pub use repository::{Owner, owners};
-use slots::{Candidacy, Slots};
+use slots::{Candidacy, Grant, Slots};
 
 /// The right to do one piece of work.
 pub struct Lease {
@@ -76,10 +79,22 @@ impl Leases {
         cancel: CancellationToken,
         mut work: impl FnMut(Lease) -> BoxFuture<'static, ()> + Send + 'static,
     ) -> BoxFuture<'static, ()> {
+        self.hold_share(&[name.to_owned()], priority, cancel, move |_, lease| work(lease))
+    }
+
+    /// Like [`Self::hold`], but runs `work` once for all of the leases `names` that this process holds, and passes their
+    /// indexes. When this process gains or loses one of them, it stops the work and starts it again.
+    pub fn hold_share(
+        &self,
+        names: &[String],
+        priority: Priority,
+        cancel: CancellationToken,
+        mut work: impl FnMut(Vec<usize>, Lease) -> BoxFuture<'static, ()> + Send + 'static,
+    ) -> BoxFuture<'static, ()> {
         let store = self.store.clone();
-        let Some(membership) = &self.membership else { return work(Lease { store, cancel }) };
-        let (candidacy, owner) = (Candidacy::new(&membership.slots, name, priority), membership.process.id.clone());
-        Box::pin(run_while_granted(candidacy, store, owner, cancel, Box::new(work)))
+        let Some(membership) = &self.membership else { return work((0..names.len()).collect(), Lease { store, cancel }) };
+        let candidacies = names.iter().map(|name| Candidacy::new(&membership.slots, name, priority)).collect();
+        Box::pin(run_while_granted(candidacies, store, membership.process.id.clone(), cancel, Box::new(work)))
     }
 
     /// Returns whether another process holds the lease `name`, and has proved since this one started that it is running.
@@ -93,22 +108,44 @@ impl Leases {
     }
 }
 
-async fn run_while_granted(
-    candidacy: Candidacy,
-    store: Store,
-    owner: String,
-    cancel: CancellationToken,
-    mut work: Box<dyn FnMut(Lease) -> BoxFuture<'static, ()> + Send>,
-) {
-    while let Some(grant) = cancel.run_until_cancelled(candidacy.granted()).await {
-        let fence = Fence { lease: candidacy.name().to_owned(), owner: owner.clone(), epoch: grant.epoch };
-        let stop = cancel.child_token();
-        let mut running = pin!(work(Lease { store: store.fenced(fence), cancel: stop.clone() }));
-        if grant.revoked.run_until_cancelled(&mut running).await.is_some() {
-            return;
+type Work = Box<dyn FnMut(Vec<usize>, Lease) -> BoxFuture<'static, ()> + Send>;
+
+async fn run_while_granted(candidacies: Vec<Candidacy>, store: Store, owner: String, cancel: CancellationToken, mut work: Work) {
+    let none = vec![None; candidacies.len()];
+    while cancel.run_until_cancelled(any_change(&candidacies, &none)).await.is_some() {
+        let grants: Vec<Option<Arc<Grant>>> = candidacies.iter().map(|candidacy| candidacy.granted().now_or_never()).collect();
+        let (mut held, mut fenced) = (Vec::new(), Vec::new());
+        for (index, (candidacy, grant)) in candidacies.iter().zip(&grants).enumerate() {
+            let Some(grant) = grant else { continue };
+            held.push(index);
+            fenced.push(store.fenced(Fence { lease: candidacy.name().to_owned(), owner: owner.clone(), epoch: grant.epoch }));
         }
-        stop.cancel();
+        if held.is_empty() {
+            continue;
+        }
+        let stop = cancel.child_token();
+        let mut running = work(held, Lease { store: store.fenced_like(fenced.iter()), cancel: stop.clone() });
+        tokio::select! {
+            () = &mut running => return,
+            () = any_change(&candidacies, &grants) => stop.cancel(),
+        }
         running.await;
-        candidacy.give_back(grant);
+        for (candidacy, grant) in candidacies.iter().zip(grants) {
+            if let Some(grant) = grant {
+                candidacy.give_back(grant);
+            }
+        }
     }
+}
+
+/// Completes when a lease is revoked that has a grant in `grants`, or when one is granted that has none.
+async fn any_change(candidacies: &[Candidacy], grants: &[Option<Arc<Grant>>]) {
+    let mut changes = Vec::new();
+    for (candidacy, grant) in candidacies.iter().zip(grants) {
+        changes.push(match grant {
+            Some(grant) => grant.revoked.cancelled().boxed(),
+            None => candidacy.granted().map(drop).boxed(),
+        });
+    }
+    select_all(changes).await;
 }

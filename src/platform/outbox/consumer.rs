@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     acks::{Acknowledger, HeldRow},
     fetch::{self, Page},
-    repository::{self, History},
+    repository::{self, History, Selection},
 };
 use bus::{Consumer, Received, Settle, Tag, buffer::Buffer};
 use db::{Error, Store};
@@ -34,7 +34,7 @@ type Read = Result<(Page, Option<History>), Error>;
 pub struct OutboxConsumer {
     store: Store,
     keys: Keys,
-    queue: String,
+    selection: Selection,
     acknowledger: Acknowledger,
     buffer: Buffer,
     next_tag: u64,
@@ -50,13 +50,13 @@ pub struct OutboxConsumer {
 }
 
 impl OutboxConsumer {
-    pub(crate) fn new(store: Store, keys: Keys, queue: String, acknowledger: Acknowledger, crash_window: usize) -> Self {
+    pub(crate) fn new(store: Store, keys: Keys, selection: Selection, acknowledger: Acknowledger, crash_window: usize) -> Self {
         Self {
-            signal: store.subscribe(&queue),
-            poll: wait_for_rows(&store, &queue),
+            signal: store.subscribe(&selection.queue),
+            poll: wait_for_rows(&store, &selection.queue),
             store,
             keys,
-            queue,
+            selection,
             acknowledger,
             buffer: Buffer::default(),
             next_tag: 0,
@@ -78,7 +78,7 @@ impl OutboxConsumer {
         tokio::select! {
             biased;
             Ok(()) = self.signal.changed() => {}
-            () = &mut self.poll => self.poll = wait_for_rows(&self.store, &self.queue),
+            () = &mut self.poll => self.poll = wait_for_rows(&self.store, &self.selection.queue),
         }
         self.may_have_more = true;
     }
@@ -95,20 +95,20 @@ impl OutboxConsumer {
         match result.map_err(|error| bus::Error::Unreachable(format!("reading the outbox failed: {error}")))? {
             Ok((page, history)) => self.accept(page, history),
             Err(error) if error.is_infrastructure_error() => tracing::debug!(%error, "cannot read the outbox, will retry"),
-            Err(error) => tracing::warn!(queue = self.queue, %error, "cannot read the outbox, will retry"),
+            Err(error) => tracing::warn!(queue = self.selection.queue, %error, "cannot read the outbox, will retry"),
         }
         Ok(())
     }
 
     fn read_page(&self, messages: usize) -> BoxFuture<'static, Read> {
-        let (store, keys, queue) = (self.store.clone(), self.keys.clone(), self.queue.clone());
+        let (store, keys, selection) = (self.store.clone(), self.keys.clone(), self.selection.clone());
         let (held, is_registered) = (self.acknowledger.held_ids(), self.history.is_some());
         Box::pin(async move {
-            let page = fetch::oldest(&store, &keys, &queue, &held, messages).await?;
+            let page = fetch::oldest(&store, &keys, &selection, &held, messages).await?;
             if is_registered || page.rows.is_empty() {
                 return Ok((page, None));
             }
-            Ok((page, Some(repository::open_consumer(&store, &queue).await?)))
+            Ok((page, Some(repository::open_consumer(&store, &selection).await?)))
         })
     }
 
@@ -177,7 +177,7 @@ impl Consumer for OutboxConsumer {
             was_interrupted: before.was_interrupted && self.crash_window > 0,
             attempted_id: before.attempted_id.max(attempted.unwrap_or_default()),
         };
-        if let Ok(Err(error)) = timeout(CLOSE_TIMEOUT, repository::close_consumer(&self.store, &self.queue, history)).await {
+        if let Ok(Err(error)) = timeout(CLOSE_TIMEOUT, repository::close_consumer(&self.store, &self.selection, history)).await {
             tracing::debug!(%error, "cannot record that the consumer has closed");
         }
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::repository::{self, MAX_ROWS, StoredRow};
+use crate::repository::{self, MAX_ROWS, Selection, StoredRow};
 use bus::pack;
 use db::{Error, Store, process, sealed};
 use settings::keys::Keys;
@@ -25,9 +25,15 @@ pub(crate) struct Page {
     pub has_more: bool,
 }
 
-/// Reads about `messages` of the oldest messages of a queue, except the rows in `held`.
-pub(crate) async fn oldest(store: &Store, keys: &Keys, queue: &str, held: &[i64], messages: usize) -> Result<Page, Error> {
-    let stored = repository::oldest(store, queue, held, messages, MAX_BYTES).await?;
+/// Reads about `messages` of the oldest selected messages, except the rows in `held`.
+pub(crate) async fn oldest(
+    store: &Store,
+    keys: &Keys,
+    selection: &Selection,
+    held: &[i64],
+    messages: usize,
+) -> Result<Page, Error> {
+    let stored = repository::oldest(store, selection, held, messages, MAX_BYTES).await?;
     let has_more = stored.len() >= MAX_ROWS
         || stored.iter().map(|row| row.messages).sum::<usize>() >= messages
         || stored.iter().map(|row| row.bytes).sum::<usize>() >= MAX_BYTES;

@@ -1,7 +1,8 @@
 //! The tables `outbox`, `outbox_depth`, `outbox_consumer` and `outbox_tap`.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
+use bus::SHARDS;
 use db::{Arg, Error, Row, Store, Tx, WorkQueries};
 
 /// Finds a row of the queue `$1`.
@@ -10,8 +11,37 @@ pub(crate) const HAS_ROWS: WorkQueries = &["SELECT MIN(id) FROM outbox WHERE que
 /// The most rows in one read.
 pub(crate) const MAX_ROWS: usize = 256;
 
+/// The rows that one consumer reads.
+#[derive(Clone)]
+pub(crate) struct Selection {
+    pub queue: String,
+    /// `None` if the queue has no shards.
+    pub shards: Option<Arc<[u16]>>,
+}
+
+impl Selection {
+    /// Returns its keys in `outbox_consumer`.
+    fn keys(&self) -> Vec<String> {
+        match &self.shards {
+            Some(shards) => shards.iter().map(|shard| format!("{}/{shard}", self.queue)).collect(),
+            None => vec![self.queue.clone()],
+        }
+    }
+
+    /// Returns the SQL condition for its shards of the queue `$2`. The search begins at their oldest row, so that it does not
+    /// step over the backlog of other shards.
+    fn shard_condition(&self) -> String {
+        let Some(shards) = self.shards.as_ref().filter(|shards| shards.len() < SHARDS.into()) else { return String::new() };
+        let oldest = |shard| format!("SELECT MIN(id) AS id FROM outbox WHERE queue = $2 AND shard = {shard}");
+        let oldest = shards.iter().map(oldest).collect::<Vec<_>>().join(" UNION ALL ");
+        let list = shards.iter().map(u16::to_string).collect::<Vec<_>>().join(", ");
+        format!("AND shard IN ({list}) AND id >= (SELECT MIN(id) FROM ({oldest}) AS heads)")
+    }
+}
+
 pub(crate) struct NewRow {
     pub queue: String,
+    pub shard: u16,
     pub messages: usize,
     /// The size before compression.
     pub bytes: usize,
@@ -20,11 +50,12 @@ pub(crate) struct NewRow {
 
 /// Inserts rows in order, with a copy for each tap on their queue, and raises the depths of their queues.
 pub(crate) async fn insert(tx: &mut Tx, rows: &[NewRow], at: i64) -> Result<(), Error> {
-    let sql = "INSERT INTO outbox (queue, messages, bytes, acknowledged, done, at, body) \
-               SELECT COALESCE(tap.name, value ->> 1), CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT), 0, '0', $2, value ->> 4 \
-               FROM {rows} CROSS JOIN (SELECT name, queue FROM outbox_tap UNION ALL SELECT NULL, NULL) AS tap \
+    let sql = "INSERT INTO outbox (queue, messages, bytes, acknowledged, done, at, body, shard) \
+               SELECT COALESCE(tap.name, value ->> 1), CAST(value ->> 2 AS BIGINT), CAST(value ->> 3 AS BIGINT), 0, '0', $2, value ->> 4, \
+               CAST(value ->> 5 AS BIGINT) FROM {rows} CROSS JOIN (SELECT name, queue FROM outbox_tap UNION ALL SELECT NULL, NULL) AS tap \
                WHERE tap.name IS NULL OR tap.queue = value ->> 1 ORDER BY CAST(value ->> 0 AS BIGINT)";
-    let cells = rows.iter().enumerate().map(|(index, row)| (index, &row.queue, row.messages, row.bytes, &row.body));
+    let cells =
+        rows.iter().enumerate().map(|(index, row)| (index, &row.queue, row.messages, row.bytes, &row.body, i64::from(row.shard)));
     tx.put(sql, [Arg::rows(cells), at.into()]).await?;
     add_to_depths(tx, rows.iter().map(|row| (row.queue.as_str(), number(row.messages))).collect()).await
 }
@@ -83,23 +114,27 @@ fn stored_row(row: &Row) -> StoredRow {
     StoredRow { id: row.int(0), messages: size(1), bytes: size(2), done, at: row.int(4), body: row.text(5) }
 }
 
-/// Reads the oldest rows of a queue, except those in `held`. It stops after [`MAX_ROWS`], and after the row that reaches
+/// Reads the oldest selected rows, except those in `held`. It stops after [`MAX_ROWS`], and after the row that reaches
 /// `messages` or `bytes`.
 pub(crate) async fn oldest(
     store: &Store,
-    queue: &str,
+    selection: &Selection,
     held: &[i64],
     messages: usize,
     bytes: usize,
 ) -> Result<Vec<StoredRow>, Error> {
-    let sql = "SELECT id, messages, bytes, done, at, (SELECT body FROM outbox o WHERE o.queue = $2 AND o.id = sums.id) \
-               FROM (SELECT id, messages, bytes, done, at, SUM(messages) OVER (ORDER BY id) - messages AS earlier_messages, \
-               SUM(bytes) OVER (ORDER BY id) - bytes AS earlier_bytes \
-               FROM (SELECT id, messages, bytes, done, at FROM outbox WHERE queue = $2 \
-               AND id NOT IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {rows}) ORDER BY id LIMIT $3) AS oldest) AS sums \
-               WHERE earlier_messages < $4 AND earlier_bytes < $5 ORDER BY id";
+    let sql = format!(
+        "SELECT id, messages, bytes, done, at, (SELECT body FROM outbox o WHERE o.queue = $2 AND o.id = sums.id) \
+         FROM (SELECT id, messages, bytes, done, at, SUM(messages) OVER (ORDER BY id) - messages AS earlier_messages, \
+         SUM(bytes) OVER (ORDER BY id) - bytes AS earlier_bytes \
+         FROM (SELECT id, messages, bytes, done, at FROM outbox WHERE queue = $2 {} \
+         AND id NOT IN (SELECT CAST(value ->> 0 AS BIGINT) FROM {{rows}}) ORDER BY id LIMIT $3) AS oldest) AS sums \
+         WHERE earlier_messages < $4 AND earlier_bytes < $5 ORDER BY id",
+        selection.shard_condition()
+    );
+    let queue = selection.queue.as_str();
     let args = [Arg::rows(held), queue.into(), number(MAX_ROWS).into(), number(messages).into(), number(bytes).into()];
-    Ok(store.read(sql, &args).await?.iter().map(stored_row).collect())
+    Ok(store.read(&sql, &args).await?.iter().map(stored_row).collect())
 }
 
 /// Deletes rows of a queue, and lowers its depth by the messages of those that still existed.
@@ -124,21 +159,24 @@ pub(crate) struct History {
     pub attempted_id: i64,
 }
 
-/// Records that a consumer is about to hand out messages of a queue.
-pub(crate) async fn open_consumer(store: &Store, queue: &str) -> Result<History, Error> {
-    let sql = "INSERT INTO outbox_consumer (queue, unclosed, attempted_id) VALUES ($1, 1, 0) \
+/// Records that a consumer is about to hand out the selected messages.
+pub(crate) async fn open_consumer(store: &Store, selection: &Selection) -> Result<History, Error> {
+    let sql = "INSERT INTO outbox_consumer (queue, unclosed, attempted_id) SELECT value ->> 0, 1, 0 FROM {rows} WHERE true \
                ON CONFLICT (queue) DO UPDATE SET unclosed = outbox_consumer.unclosed + 1 RETURNING unclosed, attempted_id";
     let mut tx = store.begin().await?;
-    let stored = tx.read(sql, &[queue.into()]).await?.first().map(|row| (row.int(0), row.int(1)));
+    let stored = tx.read(sql, &[Arg::rows(selection.keys())]).await?;
     tx.commit().await?;
-    let (unclosed, attempted_id) = stored.unwrap_or_default();
-    Ok(History { was_interrupted: unclosed > 1, attempted_id })
+    Ok(History {
+        was_interrupted: stored.iter().any(|row| row.int(0) > 1),
+        attempted_id: stored.iter().map(|row| row.int(1)).max().unwrap_or_default(),
+    })
 }
 
 /// Records that a consumer has ended, and what the next one must know.
-pub(crate) async fn close_consumer(store: &Store, queue: &str, history: History) -> Result<(), Error> {
-    let sql = "UPDATE outbox_consumer SET unclosed = $2, attempted_id = $3 WHERE queue = $1";
-    store.write(sql, &[queue.into(), i64::from(history.was_interrupted).into(), history.attempted_id.into()]).await.map(drop)
+pub(crate) async fn close_consumer(store: &Store, selection: &Selection, history: History) -> Result<(), Error> {
+    let sql = "UPDATE outbox_consumer SET unclosed = $2, attempted_id = $3 WHERE queue IN (SELECT value ->> 0 FROM {rows})";
+    let args = [Arg::rows(selection.keys()), i64::from(history.was_interrupted).into(), history.attempted_id.into()];
+    store.write(sql, &args).await.map(drop)
 }
 
 /// Binds the tap `name` to a queue, or to none if `queue` is empty. Returns the rows that were copied for it since the last call.

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 
-use crate::{fetch, repository};
+use crate::{
+    fetch,
+    repository::{self, Selection},
+};
 use bus::Queue;
 use db::{Error, Store, sealed};
 use model::clock;
@@ -17,8 +20,9 @@ pub(crate) const ABANDONED_AFTER_MS: i64 = 300_000;
 /// The database failed, or a row cannot be decrypted.
 pub async fn peek(store: &Store, keys: &Keys, queue: &Queue, limit: usize) -> Result<Vec<(String, Bytes)>, Error> {
     let (mut messages, mut seen, mut has_more) = (Vec::new(), Vec::new(), true);
+    let all = Selection { queue: queue.name(), shards: None };
     while has_more && messages.len() < limit {
-        let page = fetch::oldest(store, keys, &queue.name(), &seen, limit - messages.len()).await?;
+        let page = fetch::oldest(store, keys, &all, &seen, limit - messages.len()).await?;
         for row in page.rows {
             seen.push(row.id);
             let waiting = row.messages.into_iter().enumerate().filter(|(index, _)| row.done & (1 << index) == 0);

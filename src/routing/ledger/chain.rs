@@ -77,6 +77,15 @@ impl Chain {
         Ok(())
     }
 
+    /// Locks the chain until `tx` ends, and continues from its stored head. Writers that share a chain call it before they append.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn lock(&mut self, tx: &mut Tx) -> Result<(), db::Error> {
+        self.continue_from(chains::lock_or_create_head(tx, &self.name).await?);
+        Ok(())
+    }
+
     /// Makes this writer append after `head`, the ledger chain's stored last sequence number and hash, and discards uncommitted
     /// appends. It also notes whether another key signed `head`. With `None`, the writer keeps its current head.
     fn continue_from(&mut self, head: Option<WriterHead>) {
@@ -205,8 +214,7 @@ pub async fn append_shared(key: &Arc<SigningKey>, tx: &mut Tx, name: &str, entri
     if entries.is_empty() {
         return Ok(());
     }
-    let head = chains::lock_or_create_head(tx, name).await?;
     let mut chain = Chain::empty(name, Arc::clone(key));
-    chain.continue_from(head);
+    chain.lock(tx).await?;
     chain.append(tx, entries).await
 }

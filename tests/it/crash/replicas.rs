@@ -20,7 +20,7 @@ use crate::support::{
 
 const TIMEOUT: Duration = Duration::from_secs(240);
 /// The number of leases of each kind that this hub has.
-const LEASES: [(&str, usize); 4] = [("partition.", 6), ("source.", 4), ("partner.", 2), ("supervision.", 12)];
+const LEASES: [(&str, usize); 5] = [("partition.", 6), ("source.", 4), ("partner.", 1), ("lake.", 12), ("supervision.", 12)];
 
 struct Replicas {
     hub: HubFolder,
@@ -100,6 +100,11 @@ fn has_routed(metrics: &str) -> bool {
     metrics.lines().any(|line| line.starts_with("civilhub_records_routed_total") && !line.ends_with(" 0"))
 }
 
+fn has_written_to_the_lake(metrics: &str) -> bool {
+    let is_lake = |line: &str| line.starts_with("civilhub_deliveries_total") && line.contains("bigdata-platform");
+    metrics.lines().any(|line| is_lake(line) && !line.ends_with(" 0"))
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn replicas_share_the_work_and_take_over_from_frozen_and_killed_ones() {
     let (province, stub) = (Province::write(400).await, Stub::start().await);
@@ -120,6 +125,11 @@ async fn replicas_share_the_work_and_take_over_from_frozen_and_killed_ones() {
         assert!(
             replicas.metrics(*pid).await.lines().any(|line| line.starts_with("civilhub_lease_held{") && line.ends_with(" 1"))
         );
+    }
+    let payments = format!("lake.{}", bus::shard_of("assistance-payment"));
+    for owner in leases::owners(&replicas.store).await.unwrap().iter().filter(|owner| owner.leases.contains(&payments)) {
+        let writes = async || has_written_to_the_lake(&replicas.metrics(owner.pid).await);
+        eventually(TIMEOUT, "the owner of a shard writes its tables", writes).await;
     }
     let shown = hub.json(&["top", "--once", "-o", "json"]).await;
     let shown: BTreeSet<i64> = shown["processes"].as_array().unwrap().iter().map(|one| one["pid"].as_i64().unwrap()).collect();

@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use crate::repository;
-use bus::{Bus, Message, Queue, Route, Settle};
+use bus::{Bus, Message, Queue, Received, Route, Settle};
 use db::{Error, Store};
 use model::event::{
     SubscriptionId,
@@ -79,9 +79,12 @@ async fn move_waiting(outbox: &Outbox, bus: &dyn Bus, partner: &SubscriptionId) 
             is_marked = true;
         }
         let acks: Vec<_> = batch.iter().map(|received| (received.tag, Settle::Ack)).collect();
-        let route = Route::Deliver(partner.clone());
-        let messages: Vec<_> =
-            batch.into_iter().map(|received| Message { route: route.clone(), id: received.id, body: received.body }).collect();
+        let message = |Received { id, body, .. }| {
+            let route =
+                attributes_of(&body).map_or_else(|| Route::Deliver(partner.clone()), |event| Route::of_delivery(partner, &event));
+            Message { route, id, body }
+        };
+        let messages: Vec<_> = batch.into_iter().map(message).collect();
         outbox.publish(&messages).await?;
         consumer.settle(&acks).await.map_err(bus_error)?;
     }

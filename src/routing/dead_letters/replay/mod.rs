@@ -191,7 +191,8 @@ fn message(row: &MarkedDeadLetter, keys: &Keys) -> Option<Message> {
     if row.stage == "deliver" {
         let event: Event = serde_json::from_slice(&body).ok()?;
         let id = event.deliveryid.as_ref()?.as_str().to_owned();
-        return Some(Message { route: Route::Deliver(SubscriptionId::new(row.subscription.as_str())), id, body: body.into() });
+        let route = Route::of_delivery(&SubscriptionId::new(row.subscription.as_str()), &event);
+        return Some(Message { route, id, body: body.into() });
     }
     replay_record_message(&body)
 }
