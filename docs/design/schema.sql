@@ -1043,6 +1043,7 @@ CREATE TABLE object_past (
 CREATE TABLE outbox (
     id INTEGER,
     queue TEXT NOT NULL,
+    shard BIGINT NOT NULL,
     messages BIGINT NOT NULL,
     bytes BIGINT NOT NULL,
     acknowledged BIGINT NOT NULL,
@@ -1053,6 +1054,7 @@ CREATE TABLE outbox (
 );
 CREATE INDEX outbox_begun ON outbox (queue) WHERE acknowledged > 0;
 CREATE INDEX outbox_queue ON outbox (queue, id);
+CREATE INDEX outbox_shard ON outbox (queue, shard, id);
 
 -- Owner: src/platform/outbox/repository.rs
 -- What the consumers of an outbox queue may already have attempted.

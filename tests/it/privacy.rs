@@ -154,7 +154,7 @@ async fn lists(broker: &Broker) -> Vec<(String, String)> {
     for what in ["list_queues", "list_exchanges", "list_bindings", "list_consumers", "list_connections"] {
         texts.push((what.to_owned(), broker.ctl(&[what]).await));
     }
-    assert!(texts[0].1.contains("deliver.bank-jlbank"), "{}", texts[0].1);
+    assert!(texts[0].1.contains("records.priority"), "{}", texts[0].1);
     texts
 }
 

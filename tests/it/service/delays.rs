@@ -14,6 +14,14 @@ use crate::support::{eventually, queues::with_a_failing_outbox};
 /// The case that an application becomes.
 const NUMBER: &str = "220171UD20170601000001";
 
+/// Processes the submitted requests, and lets the transaction that publishes their notifications fail.
+async fn fail_to_publish(world: &World) {
+    let (outbox, services) = (world.hub.outbox(), world.hub.services());
+    let step = async || with_a_failing_outbox(&world.hub.store, worker::step(&outbox, &services)).await;
+    // A step reports the failure only if it has made no other progress.
+    assert!(step().await.unwrap() > 0 && step().await.is_err());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn unavailable_department_and_a_crash_delay_no_other_matter() {
     for backend in backends().await {
@@ -28,9 +36,7 @@ async fn unavailable_department_and_a_crash_delay_no_other_matter() {
         .await;
         world.submit_request("community-platform", "SQ1", "03001", (0, "ACCEPTED"), json!({})).await;
         world.submit_request("community-platform", "SQ2", "04001", (0, "ACCEPTED"), json!({})).await;
-        // A pass fails before it can record that it has published the notifications.
-        let (outbox, services) = (world.hub.outbox(), world.hub.services());
-        assert!(with_a_failing_outbox(&world.hub.store, worker::step(&outbox, &services)).await.is_err());
+        fail_to_publish(&world).await;
         world.settle().await;
         let work = world.mail("dept-housing", 1).await.remove(0);
         // The department passes the matter on to another, which returns it without naming a successor.
@@ -50,7 +56,7 @@ async fn unavailable_department_and_a_crash_delay_no_other_matter() {
         assert_eq!(world.mail("dept-education", 1).await[0]["data"]["record"]["dept"], "07");
         let one = world.matters().await.into_iter().find(|one| one.id == id).unwrap();
         assert_eq!(one.returned, ["04", "06"]);
-        assert_eq!(outbox.depth(&Queue::Deliver("dept-health".into())).await.unwrap(), 1);
+        assert_eq!(world.hub.outbox().depth(&Queue::Deliver("dept-health".into())).await.unwrap(), 1);
         world.called.stop().await;
     }
 }
@@ -156,7 +162,7 @@ async fn damaged_rows_block_no_other_notification_or_deadline() {
     for number in ["SQ1", "SQ2"] {
         world.submit_request("community-platform", number, "04001", (0, "ACCEPTED"), json!({})).await;
     }
-    assert!(with_a_failing_outbox(store, worker::step(&world.hub.outbox(), &services)).await.is_err());
+    fail_to_publish(&world).await;
     let damaged = world.matters().await.remove(0).id;
     store.write("UPDATE service_telling SET body = 'damaged' WHERE matter = $1", &[damaged.as_str().into()]).await.unwrap();
     // Put more than a page of damaged rows of each kind before all others.

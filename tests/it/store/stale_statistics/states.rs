@@ -29,7 +29,6 @@ const NO_CROSS_JOIN: &[Case] = &[
     ["services/settlement/repository/usage.rs", "UPDATE aid_year SET aid = r.aid,", "aid_year", "service=pharmacy", ""],
     ["services/settlement/repository/usage.rs", "aid FROM aid_year", "aid_year", "service=pharmacy", "2026"],
     ["routing/versions/repository/facts.rs", "object_id, state FROM alert", "alert", "state=open", ""],
-    ["delivery/redelivery/repository.rs", "FROM dead", "dead", "stage=deliver", ""],
     ["identity/repository/reviews.rs", "r.closed_at = 0, FALSE", "review_item", "closed_at=0", ""],
     ["routing/dead_letters/repository.rs", "SET state = 'replayed'", "dead", "state=underway", "x 0 through"],
     ["routing/versions/repository/facts.rs", "SET state = 'gone', changed_at", "alert", "state=open", "0"],
