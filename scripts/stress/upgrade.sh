@@ -3,7 +3,7 @@
 # The earlier program is built once and stays, with its files, in a folder of the user's cache; CIVILHUB_OLD names one that is there.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-commit=$(git rev-parse --short=8 "${1:-758169e}")
+commit=$(git rev-parse --short=8 "${1:-f264d361}")
 
 if [ -z "${CIVILHUB_OLD:-}" ]; then
   home=${XDG_CACHE_HOME:-$HOME/.cache}/civilhub-upgrade
@@ -19,4 +19,4 @@ if [ -z "${CIVILHUB_OLD:-}" ]; then
   fi
 fi
 export CIVILHUB_OLD
-CIVILHUB_SHOW=1 scripts/test.sh every_role_is_replaced
+CIVILHUB_SHOW=1 scripts/test.sh crash::upgrade::

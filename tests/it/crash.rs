@@ -23,6 +23,7 @@ mod cluster;
 mod faults;
 mod idle;
 mod kills;
+mod mailbox;
 #[cfg(feature = "faults")]
 mod poison;
 mod province;
@@ -30,6 +31,7 @@ mod redelivery;
 mod replicas;
 mod rolling;
 mod stub;
+mod upgrade;
 
 /// Timeout for an undisturbed run to finish on a busy machine.
 const DRAIN: Duration = Duration::from_secs(400);

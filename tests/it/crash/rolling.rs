@@ -2,12 +2,10 @@
 //! on Kubernetes, a replicable role's new process is ready and takes the traffic before the old one stops. For the other roles
 //! the old process stops first.
 //!
-//! The suite replaces each role once, and `make stress NAME=rolling` ten times. `make stress NAME=upgrade` first runs an earlier
-//! version, stops it with records in flight, and migrates.
+//! The suite replaces each role once, and `make stress NAME=rolling` ten times.
 
 use std::{
     collections::BTreeSet,
-    path::Path,
     sync::{
         Arc, Mutex,
         atomic::{AtomicUsize, Ordering},
@@ -15,13 +13,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use serde_json::Value;
 use tokio::{process::Child, task::JoinHandle, time::sleep};
 
-use super::{Province, Stub, assert_clean_exit, assert_exactly_once, drain, hub, province::FileFeeder};
+use super::{Province, Stub, assert_clean_exit, assert_exactly_once, drain, hub, mailbox, province::FileFeeder};
 use crate::support::{
     eventually, http,
-    hub::{Backends, HubFolder, earlier},
+    hub::{Backends, HubFolder},
     inspector::sum,
     signal,
 };
@@ -35,7 +32,6 @@ fn persons() -> u64 {
 const SIDE_BY_SIDE: [&str; 4] = ["api", "router", "router", "exchange"];
 const ONE_BY_ONE: [&str; 2] = ["deliver", "adapters"];
 const STARTED: Duration = Duration::from_secs(60);
-const TOKEN: &str = "a-token-of-the-rolling-restart-0123456789";
 
 fn rounds() -> usize {
     std::env::var("CIVILHUB_ROLLS").ok().and_then(|text| text.parse().ok()).unwrap_or(1)
@@ -93,7 +89,7 @@ impl Partner {
             let mut cursor = 0;
             loop {
                 let address = task_endpoint.lock().unwrap().clone();
-                match fetch(&address, cursor).await {
+                match mailbox::fetch(&address, cursor, 500).await {
                     Ok((ids, next)) => {
                         for id in ids {
                             if !task_received.lock().unwrap().insert(id.clone()) {
@@ -126,70 +122,15 @@ impl Drop for Partner {
     }
 }
 
-/// Fetches and acknowledges one page. Returns the delivery IDs and the next cursor.
-async fn fetch(address: &str, cursor: i64) -> Result<(Vec<String>, i64), String> {
-    let client = http::builder().timeout(Duration::from_secs(30)).build().unwrap();
-    let base = format!("http://{address}/v1/mailbox/box");
-    let page = client
-        .get(format!("{base}/events?after={cursor}&limit=500"))
-        .bearer_auth(TOKEN)
-        .send()
-        .await
-        .map_err(|error| format!("{error:?}"))?;
-    if page.status() != 200 {
-        return Err(format!("{} when fetching", page.status()));
-    }
-    let page: Value = page.json().await.map_err(|error| error.to_string())?;
-    let next = page["next"].as_i64().unwrap();
-    if next > cursor {
-        let ack = client.post(format!("{base}/ack")).bearer_auth(TOKEN).json(&serde_json::json!({ "cursor": next }));
-        let ack = ack.send().await.map_err(|error| format!("{error:?}"))?;
-        if !ack.status().is_success() {
-            return Err(format!("{} when acknowledging", ack.status()));
-        }
-    }
-    let events = page["events"].as_array().unwrap();
-    Ok((events.iter().map(|one| one["event"]["deliveryid"].as_str().unwrap().to_owned()).collect(), next))
-}
-
-/// A third partner, with a mailbox and every dataset.
-fn add_mailbox(dir: &Path) {
-    let lake = std::fs::read_to_string(dir.join("partners/bigdata-platform.toml")).unwrap();
-    let transport = "kind = \"mailbox\"\ntoken = \"${BOX_TOKEN}\"\ncapacity = 1000000\n";
-    let file = lake.replace("slug = \"bigdata-platform\"", "slug = \"box\"").replace("kind = \"lake\"\n", transport);
-    std::fs::write(dir.join("partners/box.toml"), file).unwrap();
-}
-
-/// Runs all roles of the earlier version in `folder` while `feed` supplies files, stops them, and migrates the database.
-async fn run_stop_and_migrate(hub: &HubFolder, folder: &Path, mut feed: impl FnMut()) {
-    let (old, mut processes) = (hub.with_program(folder.join("civilhub")), Vec::new());
-    for role in SIDE_BY_SIDE.into_iter().chain(ONE_BY_ONE) {
-        processes.push(Process::start(&old, role).await);
-    }
-    feed();
-    sleep(Duration::from_secs(5)).await;
-    feed();
-    // Stop the adapters last, so that records are left in the queues.
-    for process in processes {
-        process.stop(hub).await;
-    }
-    let migrated = hub.run(&["migrate"]).await;
-    assert!(migrated.status.success(), "{}", String::from_utf8_lossy(&migrated.stderr));
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn every_role_is_replaced_under_load() {
     let province = Province::write(persons()).await;
     let stub = Stub::start().await;
     let mut hub = hub(&province, "rolling", Backends::servers().await, &stub, 0);
-    hub.set("BOX_TOKEN", TOKEN);
-    add_mailbox(&province.dir().join("rolling"));
+    mailbox::add(&mut hub, &province.dir().join("rolling"));
     let mut processes = Vec::new();
     let mut files = FileFeeder::new(&province);
     let portion = files.left() / (8 * rounds());
-    if let Some(folder) = earlier() {
-        Box::pin(run_stop_and_migrate(&hub, &folder, || files.step(&hub, portion))).await;
-    }
     for role in SIDE_BY_SIDE.into_iter().chain(ONE_BY_ONE) {
         processes.push(Process::start(&hub, role).await);
     }

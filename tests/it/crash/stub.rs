@@ -40,13 +40,14 @@ pub struct Stub {
     pub url: String,
     state: Arc<Mutex<StubState>>,
     unavailable: Arc<AtomicBool>,
+    rejects_next: Arc<AtomicBool>,
 }
 
 impl Stub {
     pub async fn start() -> Self {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/events", listener.local_addr().unwrap());
-        let stub = Self { url, state: Arc::default(), unavailable: Arc::default() };
+        let stub = Self { url, state: Arc::default(), unavailable: Arc::default(), rejects_next: Arc::default() };
         let app = Router::new().route("/events", post(receive)).with_state(stub.clone());
         tokio::spawn(async move { axum::serve(listener, app).await });
         stub
@@ -55,6 +56,11 @@ impl Stub {
     /// While set, the stub answers every request with 503.
     pub fn set_unavailable(&self, unavailable: bool) {
         self.unavailable.store(unavailable, Ordering::Relaxed);
+    }
+
+    /// Makes the stub answer one request with 422, so that the hub dead-letters that delivery.
+    pub fn reject_next(&self) {
+        self.rejects_next.store(true, Ordering::Relaxed);
     }
 
     pub fn seen(&self) -> StubCounts {
@@ -89,6 +95,9 @@ impl Stub {
 async fn receive(State(stub): State<Stub>, headers: HeaderMap, body: Bytes) -> StatusCode {
     if stub.unavailable.load(Ordering::Relaxed) {
         return StatusCode::SERVICE_UNAVAILABLE;
+    }
+    if stub.rejects_next.swap(false, Ordering::Relaxed) {
+        return StatusCode::UNPROCESSABLE_ENTITY;
     }
     let Some(id) = headers.get("webhook-id").and_then(|id| id.to_str().ok()) else { return StatusCode::BAD_REQUEST };
     let Ok(event) = serde_json::from_slice::<Value>(&body) else { return StatusCode::BAD_REQUEST };
