@@ -562,6 +562,11 @@ CREATE TABLE fence (
     slot BIGINT NOT NULL DEFAULT 0,
     county BIGINT NOT NULL DEFAULT 0,
     turn BIGINT NOT NULL DEFAULT 0,
+    source_time BIGINT,
+    position BIGINT NOT NULL DEFAULT 0,
+    file_rank BIGINT NOT NULL DEFAULT 0,
+    cause BIGINT NOT NULL DEFAULT 0,
+    replaces_until BIGINT,
     PRIMARY KEY (object_id)
 );
 
@@ -577,6 +582,7 @@ CREATE TABLE file_seen (
     repeats BIGINT NOT NULL,
     turns BIGINT NOT NULL DEFAULT 0,
     repeated TEXT NOT NULL DEFAULT '',
+    position BIGINT NOT NULL DEFAULT 0,
     PRIMARY KEY (system, object, digest)
 );
 CREATE INDEX file_seen_latest ON file_seen (system, object, at) WHERE length(file) > 0;
@@ -602,8 +608,10 @@ CREATE TABLE full_load (
     note TEXT NOT NULL,
     day TEXT NOT NULL DEFAULT '',
     refused BIGINT NOT NULL DEFAULT 0,
-    behind BIGINT NOT NULL DEFAULT 0,
     oldest BIGINT NOT NULL DEFAULT 0,
+    kind TEXT NOT NULL DEFAULT 'file',
+    position BIGINT NOT NULL DEFAULT 0,
+    file_rank BIGINT NOT NULL DEFAULT 0,
     PRIMARY KEY (system, object, id)
 );
 CREATE INDEX full_load_state ON full_load (state);
@@ -757,6 +765,14 @@ CREATE TABLE identity_turn (
     name TEXT,
     turn BIGINT NOT NULL,
     PRIMARY KEY (name)
+);
+
+-- Owner: src/ingest/adapter/repository/polling.rs
+-- The greatest ingest position that each source system has used.
+CREATE TABLE ingest_position (
+    system TEXT,
+    position BIGINT NOT NULL,
+    PRIMARY KEY (system)
 );
 
 -- Owner: src/delivery/lake/repository.rs
@@ -948,6 +964,11 @@ CREATE TABLE load_key (
     first_load TEXT NOT NULL,
     sequence BIGINT NOT NULL,
     sealed TEXT NOT NULL,
+    position BIGINT NOT NULL DEFAULT 0,
+    file_rank BIGINT NOT NULL DEFAULT 0,
+    cause BIGINT NOT NULL DEFAULT 0,
+    listed BIGINT NOT NULL DEFAULT 0,
+    reverted TEXT NOT NULL DEFAULT '',
     PRIMARY KEY (system, keys, id)
 );
 CREATE INDEX load_key_row ON load_key (system, keys, row_id);
@@ -1426,20 +1447,6 @@ CREATE TABLE reread (
     PRIMARY KEY (id, object)
 );
 CREATE INDEX reread_state ON reread (state, system);
-
--- Owner: src/ingest/adapter/repository/rereads.rs
--- The latest version that a running reread has seen of each object.
-CREATE TABLE reread_word (
-    id TEXT NOT NULL,
-    object_id TEXT NOT NULL,
-    sequence BIGINT NOT NULL,
-    said TEXT NOT NULL,
-    place BIGINT NOT NULL,
-    doubt TEXT NOT NULL,
-    read_at BIGINT NOT NULL DEFAULT 0,
-    PRIMARY KEY (id, object_id)
-);
-CREATE INDEX reread_word_doubt ON reread_word (id, place, object_id) WHERE doubt <> '';
 
 -- Owner: src/platform/db/repository.rs
 -- One row for each restore from a backup. Mailbox cursors and file numbers continue above it.

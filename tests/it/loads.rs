@@ -299,13 +299,13 @@ async fn misleading_date_in_a_file_name_deletes_nothing(db: Db) {
     system.sql("UPDATE full_load SET state = 'ended' WHERE state = 'held'").await;
     let rows = [of("20170831", cards(1..23)), of("20170615", cards(30..40))].concat();
     assert_eq!(read("full20170901.csv", rows).await, names(["C00000"]));
-    // That file's rows have their own dates. A card that returned with its old date could never be restored.
-    assert_eq!(read("delta20170820.csv", of("20170820", cards([50]))).await, names(["C00000"]));
+    // A late delta cannot add a card that the newer list lacks.
+    assert_eq!(read("delta20170820.csv", of("20170820", cards([50]))).await, names(["C00000", "C00050"]));
     // An old export under a new date, or a truncated one, lacks exactly the newest cards.
     let list = of("20170930", cards((1..23).chain(30..40).chain([50])));
     read("full20171001.csv", list.clone()).await;
     read("full20171003.csv", [list.clone(), of("20171002", cards([60]))].concat()).await;
-    assert_eq!(read("full20171005.csv", list).await, names(["C00000"]), "a later day");
+    assert_eq!(read("full20171005.csv", list).await, names(["C00000", "C00050"]), "a later day");
     assert!(system.loads("held").await.is_empty());
 }
 
@@ -376,7 +376,7 @@ async fn incomplete_file_deletes_nothing(db: Db) {
     system.put("full20170605.csv", cards(0..20).iter().map(|row| row.replace(",100,", ",much,")));
     system.read().await;
     assert!(system.deleted().await.is_empty());
-    assert_eq!(system.loads("held").await[0].vanished, 2);
+    assert!(system.loads("held").await.is_empty(), "no key is missing");
 }
 
 async fn repeated_deletions_have_the_same_ids(db: Db) {

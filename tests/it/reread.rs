@@ -1,5 +1,6 @@
 //! Rereading sources: the output of a fixed mapping script replaces what was rejected or delivered before.
 
+mod histories;
 mod kinds;
 mod older;
 mod outage;

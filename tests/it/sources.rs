@@ -19,6 +19,7 @@ use sources::{Batch, Error, ObjectOptions, Position, Source, SourceContext};
 use tempfile::TempDir;
 
 mod altered;
+mod clock_changes;
 mod column_types;
 pub mod databases;
 mod dialects;

@@ -78,6 +78,7 @@ impl EventMaker {
             backfill: None,
             uniqueid: false,
             splitids: Vec::new(),
+            provenance: None,
             data: Data { record: mapped.record, quality: mapped.quality },
         }
     }

@@ -1,4 +1,4 @@
-//! Finalizes a full load: does nothing, deletes the vanished keys, or holds the load for an operator.
+//! Finalizes a full load: applies its differences from the known keys, or holds it for an operator.
 //!
 //! Every step is idempotent. The load's state is stored in `full_load`. Deletions are published in batches, with ids derived from
 //! the load and the key, before their keys are removed. They stay in an outbox (`tombstone_outbox`) until a router has counted
@@ -7,21 +7,21 @@
 use crate::ingest::Ingestor;
 use db::Error;
 use errors::Fault;
-use model::clock;
 use sources::{
     BadRow, Batch,
     load::{LOAD_HELD, Load, held_loads, tombstone_outbox},
-    repository::loads::{self, EndedLoad, KeyCounts, LoadId, LoadState},
+    repository::loads::{self, EndedLoad, KeyCounts, LoadId, LoadKind, LoadState},
 };
 use telemetry::record;
 
-mod delete;
-mod future_dated;
+mod apply;
+mod differences;
 mod multi_file;
 mod release;
 mod shared_keys;
 
-use delete::delete;
+use apply::apply;
+use differences::Differences;
 use release::recheck_released;
 
 /// This many keys may vanish from a small source regardless of their share, but never more than half. One death in a township of
@@ -49,7 +49,7 @@ pub async fn finish(ingestor: &mut Ingestor, object: &str, next: Option<&Load>) 
             recheck_released(ingestor, object, load).await?
         };
         if let Some(load) = deleting
-            && !delete(ingestor, object, &load).await?
+            && !apply(ingestor, object, &load).await?
         {
             return Ok(false);
         }
@@ -79,33 +79,20 @@ async fn ended(ingestor: &Ingestor, object: &str) -> Result<Vec<EndedLoad>, Erro
 ///
 /// The load is done if it lacks none. It is held for an operator if it lacks too many, has unreadable rows or cannot be dated.
 async fn decide(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Result<Option<EndedLoad>, Error> {
-    let Some(load) = shared_keys::combined_load(ingestor, object, load).await? else { return Ok(None) };
-    let is_undated = load.sequence == i64::MIN;
-    let (sequence, occurred_at) = match load.sequence {
-        i64::MIN => {
-            let newest = loads::newest_sequence(&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str()).keys).await?;
-            let time = time_without_rows(&load.day, newest, clock::millis());
-            (time, clock::rfc3339_of(time))
-        }
-        known => (known, load.occurred_at.clone()),
-    };
-    let mut load = EndedLoad { sequence, occurred_at, ..load };
+    let Some(mut load) = shared_keys::combined_load(ingestor, object, load).await? else { return Ok(None) };
     load.unread = load.unread.max(multi_file::unread(ingestor, &load).await?);
-    if !future_dated::report(ingestor, object, &load).await? {
-        return Ok(None);
-    }
-    let (counts, _) = loads::count_keys(&ingestor.shared.store, load.compared(ingestor.spec.slug.as_str())).await?;
-    let KeyCounts { known, vanished } = counts;
-    let too_many = is_too_many(&load, vanished, known);
-    // The load has rows but no time, so it is unknown which keys are newer than it.
-    let is_unusable = is_undated && (load.has_rows || vanished < known);
-    let state = match (vanished, too_many || is_unusable || load.unread > 0) {
-        (0, _) => LoadState::Done,
-        (_, true) => LoadState::Held,
-        (_, false) => LoadState::Deleting,
+    let totals = Differences::new(ingestor, &load).count(ingestor).await?;
+    let (counts, vanished) = (totals.keys, totals.keys.vanished);
+
+    let state = if vanished > 0 && (is_too_many(&load, vanished, counts.known) || is_unusable(&load) || load.unread > 0) {
+        LoadState::Held
+    } else if vanished > 0 || totals.reverted > 0 {
+        LoadState::Deleting
+    } else {
+        LoadState::Done
     };
     if state == LoadState::Held {
-        let alert_batch = Batch { bad: vec![held_alert(object, &load, counts, is_unusable)], ..Batch::default() };
+        let alert_batch = Batch { bad: vec![held_alert(object, &load, counts)], ..Batch::default() };
         if !ingestor.ingest_batch(&alert_batch, None).await? {
             return Ok(None);
         }
@@ -115,16 +102,9 @@ async fn decide(ingestor: &mut Ingestor, object: &str, load: &EndedLoad) -> Resu
     Ok((state == LoadState::Deleting).then_some(load))
 }
 
-/// Returns the timestamp, in milliseconds, of a full-load file that has no dated rows. It is the start of `day` from the file
-/// name (`yyyymmdd` or `yyyymm`), raised to just after `newest` (the newest known record) and capped at `now`.
-///
-/// An invalid `day` gives `now`. That is only a fallback, because it makes the file newer than those queued after it.
-fn time_without_rows(day: &str, newest: i64, now: i64) -> i64 {
-    let day = day.get(..4).zip(day.get(4..6)).and_then(|(year, month)| {
-        let day_of_month = day.get(6..8).unwrap_or("01");
-        clock::beginning_of(&format!("{year}-{month}-{day_of_month}"))
-    });
-    day.map_or(now, |day| day.max(newest.saturating_add(1)).min(now))
+/// Returns whether a load has rows but no time, so that it is unknown which keys are newer than it.
+fn is_unusable(load: &EndedLoad) -> bool {
+    load.newest.is_none() && load.has_rows
 }
 
 /// Stores the outcome (`state`) and key counts of a full load (complete snapshot). Unless its file arrived late, it supersedes
@@ -140,45 +120,29 @@ async fn save_decision(
     let system = ingestor.spec.slug.as_str();
     let keys = load.compared(system).keys;
     let mut tx = ingestor.shared.store.begin().await?;
-    loads::save_decision(&mut tx, LoadId { system, object, id: &load.id }, load, state, counts).await?;
-    if !load.is_late {
+    loads::save_decision(&mut tx, LoadId { system, object, id: &load.id }, state, counts).await?;
+    if load.kind != LoadKind::Late {
         loads::supersede_held_or_unfinished(&mut tx, keys, &load.id).await?;
     }
-    if load.sequence == i64::MAX {
+    if load.kind == LoadKind::Scan {
         loads::supersede_rest_of_scan(&mut tx, keys, &load.id).await?;
     }
     tx.commit().await
 }
 
-fn held_alert(object: &str, load: &EndedLoad, counts: KeyCounts, is_unusable: bool) -> BadRow {
+fn held_alert(object: &str, load: &EndedLoad, counts: KeyCounts) -> BadRow {
     let KeyCounts { known, vanished } = counts;
     let cause = match load.unread {
-        0 if is_unusable => ", and no row could be mapped, or all are dated more than a year ahead".to_owned(),
+        0 if is_unusable(load) => ", and no row could be mapped, or all are dated more than a year ahead".to_owned(),
         0 => String::new(),
         unread => format!(", and {unread} rows could not be read, or have a missing or damaged key"),
     };
-    let outcome = if load.is_late { "came with this late file and are not in a later full file" } else { "vanished" };
+    let outcome =
+        if load.kind == LoadKind::Late { "came with this late file and are not in a later full file" } else { "vanished" };
     let fault = Fault::new(LOAD_HELD, format!("the full load is held: {vanished} of {known} keys {outcome}{cause}"))
         .in_file(load.file.as_str())
         .expected(format!("at most {} % of the keys vanished, and every row readable", load.max_drop as f64 / 10_000.0))
         .hint(format!("nothing was deleted. Run `civilhub adapter load list`, then `release` or `drop` {}", load.id));
     let origin = format!("{}#load", load.id);
     BadRow { object: object.to_owned(), origin, faults: vec![fault], raw: String::new() }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// With the current time, releasing it would delete the keys of later deltas and make later files stale.
-    #[test]
-    fn empty_file_is_dated_by_the_day_in_its_name() {
-        let [july, august, second, now] =
-            ["2017-07-01", "2017-08-01", "2017-08-02", "2017-10-01"].map(|day| clock::beginning_of(day).unwrap());
-        assert_eq!(time_without_rows("20170802", july, now), second);
-        assert_eq!(time_without_rows("201708", july, now), august);
-        assert_eq!(time_without_rows("20170801", second, now), second + 1, "the file is newer than every known key");
-        assert_eq!(time_without_rows("20170801", i64::MAX, now), now);
-        assert_eq!(["", "20170860"].map(|day| time_without_rows(day, july, now)), [now, now]);
-    }
 }

@@ -11,12 +11,11 @@ use tokio_util::sync::CancellationToken;
 
 pub use super::concurrency_limit::BatchLimiter;
 use super::{
-    event::EventMaker,
     publish::{publish_records, to_ordered_message, to_ordered_messages},
     row_dead_letters,
-    sequence_override::{BatchInput, OutputIndex, SequenceOverrides},
+    row_mapper::RowMapper,
     source_status::ObservedColumns,
-    spec::{AdapterSpec, FileNameCache, SourceKind},
+    spec::{AdapterSpec, SourceKind},
 };
 use bus::{
     Bus,
@@ -26,9 +25,9 @@ use control::ControlView;
 use db::{Error, Store};
 use dead_letters::{DeadLetter, State};
 use errors::Fault;
-use ledger::chain::Chain;
-use mapping::{MapRuntime, Row};
-use model::{china::keyed_hash::KeyedHash, clock, event::Event};
+use ledger::{chain::Chain, repository::arrival};
+use mapping::Row;
+use model::{clock, event::Event};
 use settings::keys::Keys;
 use sources::{BadRow, Batch, NO_ROWS, Position, load::key_store};
 use telemetry::{
@@ -57,9 +56,7 @@ pub struct AdapterContext {
 /// Maps and publishes the rows of one system, and records its position, reconciliation counts and ledger entries.
 pub struct Ingestor {
     pub(super) spec: Arc<AdapterSpec>,
-    pub(super) maker: EventMaker,
-    hash: KeyedHash,
-    runtime: MapRuntime,
+    pub(super) mapper: RowMapper,
     pub(super) chain: Chain,
     pub(super) shared: AdapterContext,
     /// The timing of the read that produced the next batch, for tracing.
@@ -76,44 +73,24 @@ struct MappedBatch {
     trace: Trace,
     /// The events without their records, which are only kept in `messages`.
     events: Vec<Event>,
-    /// The row index and output index of each event.
-    positions: Vec<OutputIndex>,
+    /// How many of the events an earlier batch has already counted.
+    repeats: usize,
     messages: Vec<Ordered>,
     rounds: Rounds,
     dead_letters: Vec<DeadLetter>,
-    /// The row indexes of the first entries of `dead_letters`, which are the rows that the mapping script rejected.
-    rejected_rows: Vec<usize>,
+
     /// Keys of a full load or a delta.
     batch_keys: key_store::BatchKeys,
 }
 
 impl MappedBatch {
-    /// Adds an event to the batch, serializes it at once and drops its JSON payload. `position` is its row index and its index
-    /// among that row's outputs. A JSON tree takes several times the memory of its bytes, and the next record can reuse the
-    /// freed memory while it is still in the CPU cache.
-    fn add(&mut self, position: OutputIndex, mut event: Event) {
+    /// Adds an event to the batch, serializes it at once and drops its JSON payload. A JSON tree takes several times the memory
+    /// of its bytes, and the next record can reuse the freed memory while it is still in the CPU cache.
+    fn add(&mut self, mut event: Event) {
         self.trace.stamp(&mut event);
         self.messages.push(to_ordered_message(&event, &mut self.rounds));
         event.data.record = Value::Null;
         self.events.push(event);
-        self.positions.push(position);
-    }
-
-    /// Assigns ascending sort keys to the batch's events and dead letters in row order, and returns the sort key of each event.
-    ///
-    /// When a dead letter is replayed, only this key shows which of two versions of a record with the same timestamp is later.
-    /// The router may receive the other version before or after the dead letter is stored.
-    fn assign_order_keys(&mut self) -> Vec<i64> {
-        let first = dead_letters::next_ordinal();
-        let order_key = |row: usize| first.saturating_add(i64::try_from(row).unwrap_or_default());
-        for (dead_letter, row) in self.dead_letters.iter_mut().zip(&self.rejected_rows) {
-            dead_letter.ordinal = Some(order_key(*row));
-        }
-        self.positions.iter().map(|(row, _)| order_key(*row)).collect()
-    }
-
-    fn records(&self) -> Vec<(OutputIndex, &Event)> {
-        self.positions.iter().copied().zip(&self.events).collect()
     }
 }
 
@@ -123,10 +100,8 @@ impl Ingestor {
     pub async fn new(spec: Arc<AdapterSpec>, writer: &str, shared: AdapterContext) -> Result<Self, Error> {
         let chain =
             Chain::open(&shared.store, &format!("adapter.{}.{writer}", spec.slug), Arc::clone(&shared.keys.ledger)).await?;
-        let hash = KeyedHash::new(&shared.keys.hmac);
-        let runtime = MapRuntime::new(&hash, clock::now());
-        let maker = EventMaker::from_keys(spec.slug.clone(), &shared.keys);
-        Ok(Self { maker, hash, runtime, chain, spec, shared, read_timing: None, columns: ObservedColumns::default() })
+        let mapper = RowMapper::new(Arc::clone(&spec), &shared.keys);
+        Ok(Self { mapper, chain, spec, shared, read_timing: None, columns: ObservedColumns::default() })
     }
 
     /// Maps a batch of source rows and publishes the records. Once the bus has confirmed all of them, commits the read
@@ -137,8 +112,13 @@ impl Ingestor {
     pub async fn ingest_batch(&mut self, batch: &Batch, from: Option<(&str, &Position)>) -> Result<bool, Error> {
         let read = self.read_timing.take().unwrap_or_else(SpanTiming::begin);
         let map = SpanTiming::begin();
-        let mut mapped = self.map_with_sequence_overrides(batch).await?;
+        let mut mapped =
+            StageSpan::new(Stage::Map).system(&self.spec.slug).records(batch.rows.len()).scope(|| self.map(batch))?;
         let map = map.end();
+        if batch.may_repeat {
+            let occurrences: Vec<&str> = mapped.events.iter().map(|event| event.occurrence.as_str()).collect();
+            mapped.repeats = arrival::with_arrival(&self.shared.store, &occurrences).await?.len();
+        }
         self.record_metrics(batch, &mapped);
         self.columns.observe_rows(&batch.rows);
         // Only warn. The element may be a summary, and a dead letter would block the full load of an empty file.
@@ -153,7 +133,7 @@ impl Ingestor {
             return Ok(false);
         }
         export::mapped(&self.spec.slug, batch.rows.len(), &mapped.events, read, map, publish.end());
-        let result = self.commit(&mut mapped, batch, from).await;
+        let result = self.commit(&mapped, batch, from).await;
         match result {
             Ok(()) => self.chain.committed(),
             Err(_) => {
@@ -189,46 +169,31 @@ impl Ingestor {
         record::rows_passed_over(&self.spec.slug, batch.skipped_rows);
     }
 
-    async fn map_with_sequence_overrides(&mut self, batch: &Batch) -> Result<MappedBatch, Error> {
-        let (spec, hash, store, now) = (Arc::clone(&self.spec), self.hash.clone(), self.shared.store.clone(), clock::now());
-        let read = BatchInput { spec: &spec, hash: &hash, batch, now };
-        let step = || StageSpan::new(Stage::Map).system(&spec.slug).records(batch.rows.len());
-        read.map_with_overrides(&store, |overrides| step().scope(|| self.map(batch, now, overrides)), MappedBatch::records).await
-    }
-
-    fn map(&mut self, batch: &Batch, now: OffsetDateTime, overrides: &SequenceOverrides) -> MappedBatch {
+    fn map(&mut self, batch: &Batch) -> Result<MappedBatch, Error> {
+        let now = self.mapper.begin(batch)?;
         let bookdate = clock::iso_date(now.date());
         let rounds = Rounds::on(self.shared.bus.as_ref(), batch.rows.len());
         let mut mapped = MappedBatch { bookdate: bookdate.clone(), rounds, ..MappedBatch::default() };
-        self.runtime.set_clock(now);
-        let mut name = FileNameCache::default();
-        for (number, row) in batch.rows.iter().enumerate() {
-            let outputs = overrides.map(&self.spec, &self.maker, &mut self.runtime, &mut name, number, row);
+        for (index, row) in batch.rows.iter().enumerate() {
+            let outputs = self.mapper.map(batch, index);
             if batch.load.is_some() {
                 let key = self.spec.object(&row.object).map_or(&[][..], |object| &object.key);
                 match &outputs {
-                    Ok((outputs, _)) => mapped.batch_keys.mapped(&self.hash, key, row, outputs),
-                    Err(faults) => mapped.batch_keys.rejected(&self.hash, key, &row.data, faults),
+                    Ok(outputs) => mapped.batch_keys.mapped(&self.mapper.hash, key, (index, row), outputs),
+                    Err(faults) => mapped.batch_keys.rejected(&self.mapper.hash, key, &row.data, faults),
                 }
             }
             match outputs {
-                Ok((outputs, original_ids)) => {
-                    for output in outputs {
-                        let (index, mut event) = (output.index, self.maker.make(output, row, &bookdate));
-                        if let Some(id) = original_ids.id(index) {
-                            event.occurrence = self.maker.occurrence(id, row, index);
-                        }
-                        mapped.add((number, index), event);
-                    }
-                }
+                Ok(outputs) => outputs.into_iter().for_each(|output| mapped.add(self.mapper.event(output, row, &bookdate))),
                 Err(faults) => {
-                    mapped.dead_letters.push(self.mapping_dead_letter(row, faults, now, &bookdate));
-                    mapped.rejected_rows.push(number);
+                    // A reread of the dead letter takes this as the row's position.
+                    let ordinal = Some(self.mapper.order(batch, index).position).filter(|position| *position > 0);
+                    mapped.dead_letters.push(DeadLetter { ordinal, ..self.mapping_dead_letter(row, faults, now, &bookdate) });
                 }
             }
         }
         mapped.dead_letters.extend(batch.bad.iter().map(|bad| self.decode_dead_letter(bad, &bookdate)));
-        mapped
+        Ok(mapped)
     }
 
     /// Builds the dead letter for a row that the mapping script rejected at time `now`. A file row is retried by reading the

@@ -76,6 +76,7 @@ impl PushIntake {
     pub async fn start(specs: &[Arc<AdapterSpec>], shared: &AdapterContext, tasks: &mut JoinSet<()>) -> Result<Self, Error> {
         let mut systems = BTreeMap::new();
         for spec in specs {
+            crate::repository::polling::resume_ingest_position(&shared.store, spec.slug.as_str()).await?;
             let ingestor = Ingestor::new(Arc::clone(spec), "push", shared.clone()).await?;
             let (sender, receiver) = mpsc::channel(MAX_GROUP_SIZE);
             tasks.spawn(serve(ingestor, receiver));

@@ -14,8 +14,10 @@ pub mod publish;
 pub mod repository;
 pub mod reread;
 mod row_dead_letters;
+mod row_mapper;
 pub mod run;
 pub mod sample;
-mod sequence_override;
+
 pub mod source_status;
 pub mod spec;
+pub mod upgrade;

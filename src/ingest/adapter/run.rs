@@ -63,6 +63,7 @@ impl Poller {
             source.stop_with(&self.shared.cancel);
         }
         let (mut pause, mut status) = (BACKOFF_RANGE.0, PollStatusWriter::default());
+        let mut has_resumed = false;
         let mut last_request = self.shared.control.poll_requested_at(self.spec.slug.as_str());
         while !self.shared.cancel.is_cancelled() {
             if self.is_paused() {
@@ -70,6 +71,9 @@ impl Poller {
                 clock::pause(COMMAND_CHECK_INTERVAL, &self.shared.cancel).await;
                 continue;
             }
+            // If the database is unavailable, the poll fails too.
+            has_resumed =
+                has_resumed || polling::resume_ingest_position(&self.shared.store, self.spec.slug.as_str()).await.is_ok();
             if let Some(rereader) = &mut self.rereader {
                 rereader.before_poll(&self.spec, &self.shared).await;
             }

@@ -7,7 +7,7 @@ use time::OffsetDateTime;
 use crate::load::Load;
 use errors::Fault;
 use mapping::{Row, data::RowData};
-use model::clock;
+use model::{clock, event::version::Rank};
 
 /// A checkpoint from which a source resumes reading, opaque to everything but that source. It is stored only after every
 /// record of the batch is confirmed.
@@ -29,6 +29,10 @@ pub struct BadRow {
 #[derive(Debug, Default)]
 pub struct Batch {
     pub rows: Vec<Row>,
+    /// The read order of each row, if the source knows it from a file or a dead letter. Otherwise empty.
+    pub order: Vec<ReadOrder>,
+    /// Whether some rows may have been read before under the same origin, because a clock was set back.
+    pub may_repeat: bool,
     pub bad: Vec<BadRow>,
     /// When reading a [list](super::Source::begin_list): the key columns of rows that exist but are not read. Their records
     /// are left unchanged.
@@ -48,8 +52,8 @@ pub struct Batch {
     pub is_below_total: bool,
     /// Whether pages shifted while being read, so that rows may have been skipped until the next poll.
     pub has_shifted: bool,
-    /// For a file that is being reread: details of its first read.
-    pub first_read: Option<FirstRead>,
+    /// For a file that is being reread: when its first read ended, in Unix milliseconds.
+    pub first_read_at: Option<i64>,
     /// A file that failed during a reread and is skipped.
     pub skipped_file: Option<String>,
     /// Whether more data is available now. Otherwise the source waits for its next scheduled poll.
@@ -62,24 +66,23 @@ impl Batch {
     pub fn requests_full_reread(&self) -> bool {
         self.reread_from.as_deref() == Some("")
     }
-}
 
-/// When a file was first read, and whether newer files have superseded it.
-#[derive(Debug, Clone, Copy)]
-pub struct FirstRead {
-    /// When it was read to its end, in milliseconds since 1970.
-    pub at: i64,
-    /// Whether a later file exists that this reread will not repeat, because it belongs to another object or was not
-    /// requested.
-    pub is_superseded: bool,
-}
-
-impl FirstRead {
-    /// Returns the time that mapping scripts see as the current time when this file is reread. It is the time of the file's
-    /// first read, capped at now. If scripts saw today's date, the old rows would overwrite all later changes and deletions.
-    pub fn clock(self) -> OffsetDateTime {
-        let now = clock::now();
-        let first_read = OffsetDateTime::from_unix_timestamp_nanos(i128::from(self.at) * 1_000_000);
-        first_read.map_or(now, |first_read| clock::in_china(first_read.min(now)))
+    /// Returns the time that mapping scripts see as the current time. For a reread file it is that of the first read.
+    pub fn clock(&self) -> OffsetDateTime {
+        self.first_read_at.map_or_else(clock::now, first_read_clock)
     }
+}
+
+/// Converts the time of a first read, in Unix milliseconds, to the clock of mapping scripts. It is capped at now.
+pub fn first_read_clock(at: i64) -> OffsetDateTime {
+    let now = clock::now();
+    OffsetDateTime::from_unix_timestamp_nanos(i128::from(at) * 1_000_000).map_or(now, |at| clock::in_china(at.min(now)))
+}
+
+/// Where a row comes in the order in which the hub first read its source.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ReadOrder {
+    /// The ingest position, or 0 if unknown.
+    pub position: i64,
+    pub rank: Rank,
 }

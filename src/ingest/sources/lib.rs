@@ -31,7 +31,7 @@ mod watermark;
 mod web;
 mod window;
 
-pub use batch::{BadRow, Batch, FirstRead, Position};
+pub use batch::{BadRow, Batch, Position, ReadOrder, first_read_clock};
 pub use formats::xml::PATH as NO_ROWS;
 pub use web::{client::check_certificate, sweep::BELOW_TOTAL};
 
@@ -269,9 +269,6 @@ const BATCH_BYTES: usize = 16 << 20;
 
 /// The internal option set on an object whose mapping script reads `%file`, so that the file name is significant.
 pub const NAME_COUNTS: &str = "name_counts";
-/// The internal option set on the objects of an adapter with `[counter]`: the counter's first day, in the format used in file
-/// names.
-pub const COUNTED_FROM: &str = "counted_from";
 
 #[cfg(test)]
 mod tests {

@@ -77,6 +77,7 @@ pub(super) fn project(event: &Event, agreement: &Agreement, receiver: &Receiver,
         backfill: event.backfill.as_deref().and_then(|late| late.split('/').next()).map(str::to_owned),
         uniqueid: true,
         splitids: Vec::new(),
+        provenance: None,
         data,
     };
     if agreement.is_opaque() {

@@ -6,6 +6,7 @@ pub mod disposition;
 pub mod id;
 mod id_prefix;
 pub mod standard;
+pub mod version;
 
 use errors::Code;
 

@@ -23,7 +23,7 @@ use super::{ContentHash, DeliveryId, Event, EventId, id::bytes_of};
 const SUFFIX_LENGTH: usize = 21;
 
 /// Attributes that only carry instructions for this module. Partners do not receive them.
-const INTERNAL: [&str; 2] = ["uniqueid", "splitids"];
+const INTERNAL: [&str; 3] = ["uniqueid", "splitids", "provenance"];
 
 /// Serializes the events of one partner.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -10,7 +10,6 @@ use std::{io, path::PathBuf, sync::Arc, time::Duration};
 use futures_util::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
-use adapter::reread::job;
 use db::{Error, Store};
 use lake::LakeTarget;
 use ledger::archive::{close, purge::forget};
@@ -56,14 +55,13 @@ pub async fn round(hub: &Hub, lakes: &[Arc<LakeTarget>], cancel: &CancellationTo
 }
 
 /// Deletes expired dead letters and delivery receipts and archives old rows of the audit ledger, as `[retention]` specifies.
-/// Also deletes the record versions stored by source rereads that have ended. Returns the number of ledger rows archived.
+///  Returns the number of ledger rows archived.
 ///
 /// # Errors
 /// The database or the archive failed.
 pub async fn apply_retention(hub: &Hub, cancel: &CancellationToken) -> Result<i64, Error> {
     let (settings, downtime) = (&hub.config.retention, storage_usage::apparent_downtime(&hub.store).await?);
     let before = |age| before(age) - downtime;
-    job::purge_versions(&hub.store, cancel).await?;
     if let Some(age) = settings.dead_letters {
         purge_dead_letters(&hub.store, before(age)).await?;
     }

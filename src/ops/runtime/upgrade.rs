@@ -35,6 +35,7 @@ const STEPS: &[Step] = &[
         name: "outbox.move_unrouted",
         run: |hub| Box::pin(queues::move_unrouted(hub.store, hub.keys, hub.config.bus.partitions)),
     },
+    Step { name: "adapter.mark_load_deletions", run: |hub| Box::pin(adapter::upgrade::mark_load_deletions(hub.store)) },
 ];
 
 const LOG_OLD_MERGES: &str = "identity.log_old_merges";

@@ -91,16 +91,6 @@ pub async fn record_queues_sampled_after(store: &Store, time: i64) -> Result<boo
     Ok(!store.read(sql, &[time.into()]).await?.is_empty())
 }
 
-/// Returns whether any `records.*` queue may still hold a message that arrived at or before `arrived_by`. That is so if its
-/// oldest message is that old, or if its last depth sample is too old to tell (at or before `sampled_by`).
-///
-/// Queues last sampled at or before `expired_by` are ignored. All times are Unix milliseconds.
-pub async fn record_queues_may_hold(store: &Store, expired_by: i64, sampled_by: i64, arrived_by: i64) -> Result<bool, Error> {
-    let sql = "SELECT queue FROM queue_depth WHERE queue LIKE 'records.%' AND at > $1 \
-               AND (at <= $2 OR messages > 0 AND COALESCE(oldest_at, 0) <= $3)";
-    Ok(!store.read(sql, &[expired_by.into(), sampled_by.into(), arrived_by.into()]).await?.is_empty())
-}
-
 /// Returns the names of the upgrade steps that have succeeded.
 pub async fn finished_upgrade_steps(store: &Store) -> Result<Vec<String>, Error> {
     let rows = store.read("SELECT name FROM upgrade_step WHERE done_at IS NOT NULL", &[]).await?;

@@ -40,7 +40,7 @@ async fn in_chains(store: &Store, events: BTreeSet<String>, chains: fn(&str) -> 
 
 /// Returns whether the ledger chain with this name can contain the router's `received` entries. Only the `deliver.*` chains
 /// cannot.
-pub fn may_contain_received(chain: &str) -> bool {
+fn may_contain_received(chain: &str) -> bool {
     !chain.starts_with("deliver.")
 }
 
@@ -54,20 +54,6 @@ pub async fn received<S: AsRef<str>>(store: &Store, events: impl IntoIterator<It
     let mut lines = in_chains(store, events, may_contain_received).await?;
     lines.retain(|line| line.is(Kind::Received));
     Ok(lines)
-}
-
-/// Returns the occurrence IDs (one per appearance of a record at its source) in the archived `received` ledger entries of these
-/// events. Retention may already have deleted them from the `arrival` table.
-///
-/// # Errors
-/// The database failed, or a relevant part of the archive cannot be read.
-pub async fn archived_occurrences(store: &Store, events: BTreeSet<String>) -> Result<Vec<String>, Error> {
-    if events.is_empty() {
-        return Ok(Vec::new());
-    }
-    let lines = archive::of_events(store, events).await?;
-    let received = lines.iter().filter(|line| line.is(Kind::Received));
-    Ok(received.filter_map(|line| line.body_json()["occurrence"].as_str().map(str::to_owned)).collect())
 }
 
 /// Returns the ledger rows of all events about the persons with these `keys` (the hub's person IDs), as (person key, row),

@@ -82,7 +82,6 @@ async fn route(
     stage::record_trace_id(items.first().map(|item| &item.event));
     let mut state = dedup::look_up(&router.store, &items).await?;
     dedup::deduplicate(&mut items, &mut state);
-    state.warn_if_future_dated(&items);
     drop(state);
     let lookup = late::LookupPoint::now(&router.store).await?;
     resolve_persons::resolve(&mut items, ResolveMode::New, &router.registry, router.index.as_ref(), &router.hash).await?;

@@ -1,7 +1,6 @@
 //! Deduplication and version check: drops records that repeat an object's latest version or are older than it.
 
 mod bank_response;
-mod future_dated;
 mod sequence_scale;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -15,24 +14,19 @@ use dead_letters::{
 };
 use errors::Fault;
 use model::{
-    cases,
+    cases, clock,
     event::{Event, Occurrence, Quality, cloud_event::QualityLevel},
 };
-use versions::latest;
-
-/// The latest accepted version of a record.
-struct LatestVersion {
-    sequence: i64,
-    content_key: String,
-    area: i64,
-    ordinal: i64,
-}
+use versions::{
+    decide::{Decision, Incoming, StoredVersion, decide},
+    latest,
+};
 
 /// The deduplication state of a batch: latest record versions, occurrence ids already counted, and dead letters by partition
 /// key.
 #[derive(Default)]
 pub(crate) struct BatchState {
-    latest: FxHashMap<String, LatestVersion>,
+    latest: FxHashMap<String, StoredVersion>,
     /// The ordinal of the newest dead letter with one of the batch's partition keys, or 0 if there is none.
     newest_ordinal: i64,
     /// The case state of each record that has one, by record id.
@@ -59,13 +53,12 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<BatchState,
     for state in stored.iter() {
         match state {
             StoredState::Counted { occurrence } => drop(batch_state.counted.insert(occurrence.into())),
-            StoredState::Latest { object, content_key, sequence, case_state, area, ordinal, is_hash_only } => {
+            StoredState::Latest { object, stored, case_state, is_hash_only } => {
                 if is_hash_only {
                     batch_state.hash_only.insert(object.to_owned());
                 }
                 batch_state.states.extend(cases::CaseState::read(case_state).map(|state| (object.to_owned(), state)));
-                let version = LatestVersion { sequence, content_key: content_key.to_owned(), area, ordinal };
-                batch_state.latest.insert(object.to_owned(), version);
+                batch_state.latest.insert(object.to_owned(), stored);
             }
             StoredState::DeadLetters { key } => drop(blocked_keys.insert(key.to_owned())),
         }
@@ -86,6 +79,7 @@ pub(crate) async fn look_up(store: &Store, items: &[Item]) -> Result<BatchState,
 pub(crate) fn deduplicate(items: &mut [Item], state: &mut BatchState) {
     state.seen.reserve(items.len());
     state.latest.reserve(items.len());
+    let now = clock::millis();
     // A record needs an ordinal only if there are dead letters to order it against.
     let needs_ordinals = state.newest_ordinal > 0 || items.iter().any(|item| !matches!(item.outcome, RouteOutcome::Open));
     for (item, ordinal) in items.iter_mut().zip(dead_letters::next_ordinal().max(state.newest_ordinal + 1)..) {
@@ -111,19 +105,20 @@ pub(crate) fn deduplicate(items: &mut [Item], state: &mut BatchState) {
         let key = item.event.partitionkey.clone();
         let key = key.as_str();
         if matches!(item.outcome, RouteOutcome::Open) {
-            let mut is_raised = false;
+            let (published_as, mut is_reordered) = (item.event.sequence, false);
             item.outcome = if state.parked.contains(key) || state.dead_letters.is_held(key, item.dead_letter.as_ref()) {
                 blocked_outcome()
             } else {
                 item.had_hash_only = state.hash_only.contains(&item.object);
-                is_raised = state.raise_early_response(item);
-                let (outcome, is_update) = state.check_version(item);
-                item.is_update = is_update;
-                outcome
+                item.is_update = state.latest.contains_key(&item.object);
+                is_reordered = state.order_early_response(item);
+                state.check_version(item, now)
             };
             if matches!(item.outcome, RouteOutcome::Open) {
                 state.check_case_transition(item);
-                item.annotated_body = (is_raised || !item.flags.is_empty()).then(|| item.event.to_bytes());
+            }
+            if is_reordered || item.event.sequence != published_as || !item.flags.is_empty() {
+                item.annotated_body = Some(item.event.to_bytes());
             }
         }
         if let Some(dead_letter) = &item.dead_letter {
@@ -176,49 +171,43 @@ impl BatchState {
     /// Returns whether a backfilled record (a stored version that is being resent to a partner) still has the content and
     /// county of its latest version. A later duplicate does not make it stale, because duplicates are delivered to nobody.
     fn is_latest(&self, Item { event, object, .. }: &Item) -> bool {
-        self.latest.get(object).is_some_and(|version| {
-            latest::strip_redelivery_marker(&version.content_key) == event.content_key() && !event.moves_from(version.area)
-        })
+        self.latest.get(object).is_some_and(|stored| stored.is_repeated_by(event))
     }
 
-    /// Compares a record with its latest known version, and remembers it in the batch state if it is newer. Returns the outcome
-    /// and whether any version was known before. The outcome is `Open` (still to be routed) for a new version, and otherwise
-    /// duplicate, stale or rejected.
-    fn check_version(&mut self, Item { event, object, dead_letter, ordinal, .. }: &Item) -> (RouteOutcome, bool) {
-        let incoming = LatestVersion {
-            sequence: event.sequence,
-            content_key: event.content_key(),
-            area: event.area(),
-            ordinal: ordinal.unwrap_or(0),
-        };
-        let before = self.latest.get(object);
-        let is_update = before.is_some();
-        let outcome = match before {
-            Some(last) if last.content_key == incoming.content_key && !event.moves_from(last.area) => {
-                // A later duplicate raises the sequence, so anything older than it is stale too. If only a hash was stored, the
-                // duplicate is stored in full now.
-                let area = last.area;
-                let later = incoming.sequence > last.sequence
-                    || incoming.sequence == last.sequence && self.hash_only.remove(object) && latest::keeps(event);
-                if later {
-                    self.latest.insert(object.clone(), LatestVersion { area, ..incoming });
+    /// Compares a record with its latest known version, and makes it the latest if it wins. The outcome is `Open` (still to be
+    /// routed) for a new version, and otherwise duplicate, stale or rejected.
+    ///
+    /// This is the only place that changes a record's `sequence`. Receivers order by it, so it must never decrease.
+    fn check_version(&mut self, item: &mut Item, now: i64) -> RouteOutcome {
+        let (mut area, mut outcome) = (item.event.area(), RouteOutcome::Open);
+        if let Some(stored) = self.latest.get(&item.object) {
+            let replayed = item.dead_letter.as_ref().map(|dead_letter| dead_letter.ordinal);
+            let mut sequence = item.version.source_time.max(stored.sequence);
+            match decide(stored, Incoming { event: &item.event, version: item.version, replayed }, now) {
+                Decision::Stale => return sequence_scale::stale_outcome(stored.version.source_time, &item.event),
+                Decision::Changed if item.version.source_time < stored.sequence => sequence = stored.sequence.saturating_add(1),
+                Decision::Changed => {}
+                Decision::Duplicate { wins } => {
+                    let version = if wins { item.version } else { stored.version };
+                    item.has_new_time = version.source_time != stored.version.source_time;
+                    if !item.version.provenance.redeliver {
+                        // If only a hash was stored, the duplicate is stored in full now.
+                        let has_body_now = wins && self.hash_only.remove(&item.object) && latest::keeps(&item.event);
+                        let later = version != stored.version || has_body_now;
+                        (area, outcome) = (stored.area, RouteOutcome::Duplicate { later });
+                        if !later {
+                            return outcome;
+                        }
+                    }
+                    item.version = version;
                 }
-                RouteOutcome::Duplicate { later }
             }
-            Some(last) if last.sequence > incoming.sequence => sequence_scale::lower_sequence_outcome(last.sequence, event),
-            Some(last) if event.is_delete_in_other_county(last.area, last.sequence) => RouteOutcome::Superseded,
-            // It was dead-lettered before the latest version arrived.
-            Some(last) if last.sequence == incoming.sequence && dead_letter.is_some() && last.ordinal > incoming.ordinal => {
-                RouteOutcome::Superseded
-            }
-            // An equal sequence with different content is a second change within one tick of the source's clock. The later
-            // arrival wins.
-            _ => {
-                self.latest.insert(object.clone(), incoming);
-                RouteOutcome::Open
-            }
-        };
-        (outcome, is_update)
+            item.event.sequence = sequence;
+            item.version = item.version.after(&stored.version);
+        }
+        let (sequence, content_key, ordinal) = (item.event.sequence, item.event.content_key(), item.ordinal.unwrap_or(0));
+        self.latest.insert(item.object.clone(), StoredVersion { version: item.version, sequence, content_key, area, ordinal });
+        outcome
     }
 }
 
@@ -295,18 +284,14 @@ mod tests {
         assert_eq!(items.iter().map(|item| outcome_char(&item.outcome)).collect::<String>(), "osp?p");
     }
 
-    /// A backfill must not skip a record that `reread --deliver` marked but never delivered.
     #[test]
-    fn version_marked_for_redelivery_is_still_the_latest() {
-        let mut items = [item(1, (0, 1, 1, false)), item(2, (0, 1, 1, false)), item(3, (0, 1, 1, false))];
-        items[0].event.backfill = Some("bank".to_owned());
-        let mut state = BatchState::default();
-        let content_key = items[0].event.content_key() + latest::REDELIVERY_MARKER;
-        state
-            .latest
-            .insert(items[0].object.clone(), LatestVersion { sequence: 1, content_key, area: items[0].event.area(), ordinal: 0 });
-        deduplicate(&mut items, &mut state);
-        assert_eq!(items.iter().map(|item| outcome_char(&item.outcome)).collect::<String>(), "ood");
+    fn sequence_never_decreases_for_receivers() {
+        let now = clock::millis();
+        let versions = [(0, now + clock::DAY_MS, 1, false), (0, now, 2, false), (0, now + 1, 2, true)];
+        let mut items: Vec<Item> = versions.into_iter().enumerate().map(|(n, version)| item(n, version)).collect();
+        deduplicate(&mut items, &mut BatchState::default());
+        assert!(items.iter().all(|item| matches!(item.outcome, RouteOutcome::Open)));
+        assert_eq!(items.iter().map(|item| item.event.sequence - now - clock::DAY_MS).collect::<Vec<_>>(), [0, 1, 2]);
     }
 
     /// Otherwise every valid application would raise alerts in a system with fewer states than the table.

@@ -45,7 +45,7 @@ use model::{
     agreements::Agreements,
     cases,
     china::keyed_hash::KeyedHash,
-    event::{DeliveryId, Disposition, Event, SubscriptionId},
+    event::{DeliveryId, Disposition, Event, SubscriptionId, version::Version},
     schema::SchemaRegistry,
 };
 use outbox::Outbox;
@@ -128,7 +128,7 @@ pub(crate) enum RouteOutcome {
     /// This publication of the event (its `occurrence`) was already counted. The bus redelivered it, or a publisher missed the
     /// confirm and resent it.
     Seen,
-    /// The content equals the record's latest version. `later` is true if the version number (`sequence`) is higher.
+    /// The content equals the record's latest version. `later` is true if it takes that version's position in the order.
     Duplicate {
         later: bool,
     },
@@ -144,6 +144,10 @@ pub(crate) struct Item {
     pub event: Event,
     /// The id that all versions of this record share.
     pub object: String,
+    /// What orders this version against the others of its record.
+    pub version: Version,
+    /// Whether this duplicate has another source time than the version that it repeats, and thus another event id.
+    pub has_new_time: bool,
     /// The original message body, for dead letters.
     pub body: bytes::Bytes,
     /// The body with any quality remarks from the version check and case monitoring. If set, it is stored as the latest
@@ -186,6 +190,8 @@ impl Item {
         let object = event.object_id();
         let (persons, marks, proxies, flags, unmatched_persons) = Default::default();
         Self {
+            version: Version::of(&event),
+            has_new_time: false,
             event,
             object,
             body: body.clone(),

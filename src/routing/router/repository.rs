@@ -2,7 +2,10 @@
 
 use db::{Arg, Error, Row, Store};
 use model::event::Event;
-use versions::latest::WITHOUT_BODY;
+use versions::{
+    decide::StoredVersion,
+    repository::objects::{NO_VERSION, VERSION_COLUMNS, WITHOUT_BODY, stored_version},
+};
 
 /// Something that the database knows about a record of a batch.
 pub(crate) enum StoredState<'a> {
@@ -11,11 +14,8 @@ pub(crate) enum StoredState<'a> {
     /// The latest version of a record.
     Latest {
         object: &'a str,
-        content_key: &'a str,
-        sequence: i64,
+        stored: StoredVersion,
         case_state: &'a str,
-        area: i64,
-        ordinal: i64,
         /// Whether the version is stored only as a hash, or in a damaged compressed block.
         is_hash_only: bool,
     },
@@ -32,11 +32,8 @@ impl StoredStates {
             "o" => StoredState::Counted { occurrence: row.str(1) },
             tag @ ("f" | "b") => StoredState::Latest {
                 object: row.str(1),
-                content_key: row.str(2),
-                sequence: row.int(3),
-                case_state: row.str(4),
-                area: row.int(5),
-                ordinal: row.int(6),
+                case_state: row.str(2),
+                stored: stored_version(row, 3),
                 is_hash_only: tag == "b",
             },
             _ => StoredState::DeadLetters { key: row.str(1) },
@@ -49,11 +46,11 @@ impl StoredStates {
 pub(crate) async fn batch_states(store: &Store, records: &[(&Event, &str)]) -> Result<StoredStates, Error> {
     let keys = Arg::rows(records.iter().map(|(event, object)| (&event.occurrence, object, &event.partitionkey)));
     let sql = format!(
-        "SELECT 'o', occurrence, '', CAST(0 AS BIGINT), '', CAST(0 AS BIGINT), CAST(0 AS BIGINT) FROM {{rows}} CROSS JOIN arrival \
+        "SELECT 'o', occurrence, '', {NO_VERSION} FROM {{rows}} CROSS JOIN arrival \
          WHERE occurrence = value ->> 0 AND state <> 'early' \
          UNION ALL SELECT CASE WHEN {WITHOUT_BODY} AND said NOT LIKE 'delete:%' THEN 'b' ELSE 'f' END, \
-         object_id, said, sequence, state, county, turn FROM {{rows}} CROSS JOIN fence WHERE object_id = value ->> 1 \
-         UNION ALL SELECT 'p', k.name, '', 0, '', 0, 0 FROM (SELECT DISTINCT value ->> 2 AS name FROM {{rows}}) AS k \
+         object_id, state, {VERSION_COLUMNS} FROM {{rows}} CROSS JOIN fence WHERE object_id = value ->> 1 \
+         UNION ALL SELECT 'p', k.name, '', {NO_VERSION} FROM (SELECT DISTINCT value ->> 2 AS name FROM {{rows}}) AS k \
          WHERE (SELECT place FROM dead WHERE partition_key = k.name AND stage = 'route' AND subscription = '' \
          ORDER BY state, place LIMIT 1) IS NOT NULL"
     );

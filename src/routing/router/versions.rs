@@ -11,19 +11,25 @@ use versions::{
     repository::objects::{self, LaterDuplicate, NewVersion, NewVersions},
 };
 
-/// Stores the latest version of each dispatched record in the batch's transaction. For a duplicate with a higher version number
-/// (`sequence`), raises the stored number.
+/// Stores the latest version of each dispatched record in the batch's transaction. A later duplicate only advances
+/// the stored version.
 pub(super) async fn store_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, decided: &[&Item]) -> Result<(), Error> {
     let raising: Vec<&Item> = decided.iter().copied().filter(|item| advances_version(item)).collect();
-    save_version_history(tx, &raising).await?;
+    let new_events: Vec<&Item> = raising.iter().copied().filter(|item| needs_new_pack(item) || item.has_new_time).collect();
+    save_version_history(tx, &new_events).await?;
     let (changed, repeats): (Vec<&Item>, Vec<&Item>) = raising.into_iter().partition(|item| needs_new_pack(item));
     upsert_latest(tx, keys, packer, &changed).await?;
     let last: BTreeMap<&str, &Item> = repeats.into_iter().map(|item| (item.object.as_str(), item)).collect();
     let duplicates: Vec<LaterDuplicate<'_>> = last
         .into_iter()
-        .map(|(object, item)| LaterDuplicate { object, event: &item.event, ordinal: item.ordinal.unwrap_or(0) })
+        .map(|(object, item)| LaterDuplicate {
+            object,
+            event: &item.event,
+            version: item.version,
+            ordinal: item.ordinal.unwrap_or(0),
+        })
         .collect();
-    objects::raise_sequences(tx, &duplicates).await
+    objects::advance_to_duplicates(tx, &duplicates).await
 }
 
 /// Removes from `decided` the records for which another partition has stored a newer version, and returns the rest. Call it
@@ -92,10 +98,10 @@ async fn upsert_latest(tx: &mut Tx, keys: &Keys, packer: &mut Packer, raising: &
         .collect();
     let mut locations = packer.write_packs(tx, keys, &kept).await?.into_iter();
     let mut versions = NewVersions::default();
-    for (object, Item { event, state, is_update, ordinal, .. }) in last {
+    for (object, Item { event, version, state, is_update, ordinal, .. }) in last {
         let location = if latest::keeps(event) { locations.next().unwrap_or_default() } else { latest::NOWHERE };
         let (state, ordinal) = (state.as_deref(), ordinal.unwrap_or(0));
-        versions.push(&NewVersion { object, event, state, location, ordinal, is_update: *is_update });
+        versions.push(&NewVersion { object, event, version: *version, state, location, ordinal, is_update: *is_update });
     }
     versions.store(tx).await
 }

@@ -2,6 +2,7 @@
 
 pub mod alert_deadline;
 pub mod copies;
+pub mod decide;
 pub mod facts;
 pub mod latest;
 pub mod repository;

@@ -20,7 +20,7 @@ on_both! {
     release_does_not_wait_for_a_hanging_source
     a_release_deletes_no_more_than_was_shown
     release_does_not_delete_other_keys_than_were_shown
-    future_dated_key_is_reported_until_a_higher_sequence_replaces_it
+    future_dated_key_is_deleted_like_any_other
 }
 
 async fn row_without_a_key_holds_deletions_but_a_new_key_does_not(db: Db) {
@@ -59,27 +59,18 @@ async fn a_later_part_deletes_no_row_of_an_earlier_one(db: Db) {
     assert!(read("full20170901_3.csv", cards(3..29)).await.contains("C00000"));
 }
 
-/// Such a key would survive every full file.
-async fn future_dated_key_is_reported_until_a_higher_sequence_replaces_it(db: Db) {
+/// A mistyped year must not protect a key from every full file.
+async fn future_dated_key_is_deleted_like_any_other(db: Db) {
     let mut system = Cards::new(db).await;
     let adapter = system.dir.path().join("card");
     let year = clock::today().year() + 3;
-    let future_dated = PROGRAM.replace("amount = ", &format!("if .OP == \"S\" {{ day = cn_time!(\"{year}0601\") }}\namount = "));
-    let higher =
-        r#""sequence": to_unix_timestamp(parse_timestamp!(day, "%+"), unit: "milliseconds") + 1_000_000_000_000_000, "op""#;
-    for (month, program, rows, reported, deleted) in [
-        (6, future_dated.clone(), [cards(1..20), vec!["C00000,100,S".to_owned()]].concat(), 1, 0),
-        (7, future_dated, cards(1..20), 2, 0),
-        (8, PROGRAM.replace("\"op\"", higher), cards(1..21), 2, 1),
-    ] {
-        fs::write(adapter.join("card.vrl"), program).unwrap();
-        system.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
-        system.put(&format!("full20170{month}01.csv"), rows);
-        system.read().await;
-        let dead_letters = system.store.read("SELECT faults FROM dead WHERE code = 'CH-3511'", &[]).await.unwrap();
-        assert_eq!((dead_letters.len(), system.deleted().await.len()), (reported, deleted), "{month}");
-        assert!(dead_letters[0].str(0).contains("2 keys are dated"), "{}", dead_letters[0].str(0));
-    }
+    let program = PROGRAM.replace("amount = ", &format!("if .OP == \"S\" {{ day = cn_time!(\"{year}0601\") }}\namount = "));
+    fs::write(adapter.join("card.vrl"), program).unwrap();
+    system.spec = Arc::new(AdapterSpec::load(&adapter).unwrap());
+    system.put("full20170601.csv", [cards(1..20), vec!["C00000,100,S".to_owned()]].concat());
+    system.put("full20170701.csv", cards(1..20));
+    system.read().await;
+    assert_eq!(system.deleted().await, names(["C00000"]));
 }
 
 /// A first part that lacks only a few keys must not delete those of the following parts.

@@ -10,6 +10,8 @@ use super::{FAULTY, FILES, FIXED, Fixture, SourceRow, csv};
 use crate::store::{Db, on_both};
 
 on_both! {
+    late_file_loses_against_one_with_a_later_name
+    short_full_file_is_completed_under_the_same_name
     record_read_while_the_clock_was_ahead_can_be_corrected
     deleted_row_that_returns_in_a_later_full_file_is_delivered
     reread_file_keeps_its_original_read_time
@@ -24,6 +26,27 @@ async fn arrives(fixture: &Fixture, name: &str, rows: &[SourceRow]) -> String {
     fixture.delivered()
 }
 
+async fn late_file_loses_against_one_with_a_later_name(db: Db) {
+    let fixture = Fixture::new(db, FILES).await;
+    fixture.program(&format!("if .T == \"now\" {{ .T = %read_at }}\n{FIXED}"));
+    for (time, newer, older) in [("now", "C20261202.csv", "C20261201.csv"), ("2026-12-03", "C20261203_2.csv", "C20261203_1.csv")]
+    {
+        let number = if time == "now" { "P000001" } else { "P000002" };
+        assert_eq!(arrives(&fixture, newer, &[SourceRow(number, time, "2.00", "")]).await, number);
+        assert_eq!(arrives(&fixture, older, &[SourceRow(number, time, "1.00", "")]).await, "");
+    }
+}
+
+/// The rows keep their own times, and the newest row is among the missing ones.
+async fn short_full_file_is_completed_under_the_same_name(db: Db) {
+    let fixture = Fixture::new(db, &format!("{FILES}\nload = 'full'")).await;
+    fixture.program(FIXED);
+    let rows = |kind| super::ROWS.map(|SourceRow(number, time, amount, _)| SourceRow(number, time, amount, kind));
+    arrives(&fixture, "full.csv", &rows("a")).await;
+    assert_eq!(arrives(&fixture, "full.csv", &rows("b")[1..5]).await, "-P000001 -P000006");
+    assert_eq!(arrives(&fixture, "full.csv", &rows("b")).await, "P000001 P000006");
+}
+
 /// Corrections and deletions must not be dropped as stale until that future date arrives.
 async fn record_read_while_the_clock_was_ahead_can_be_corrected(db: Db) {
     let fixture = Fixture::new(db, &format!("{FILES}\nload = 'full'\nmax_drop = 1.0")).await;
@@ -31,13 +54,9 @@ async fn record_read_while_the_clock_was_ahead_can_be_corrected(db: Db) {
     let row = |no, amount| SourceRow(no, "now", amount, "");
     program("\"2099-01-01 09:00:00\"");
     assert_eq!(arrives(&fixture, "a.csv", &[row("P000001", "1.00"), row("P000002", "2.00")]).await, "P000001 P000002");
-    // Make it stale, as an earlier version did.
-    program("\"2017-07-03 09:00:00\"");
-    assert_eq!(arrives(&fixture, "b.csv", &[row("P000001", "3.00"), row("P000002", "2.00")]).await, "");
     program("%today");
-    fixture.request_reread(RereadRequest::default()).await.unwrap();
-    fixture.run().await;
-    assert_eq!((fixture.delivered().as_str(), fixture.amounts().as_str()), ("P000001", "3.00 2.00"));
+    assert_eq!(arrives(&fixture, "b.csv", &[row("P000001", "3.00"), row("P000002", "2.00")]).await, "P000001");
+    assert_eq!(fixture.amounts(), "3.00 2.00");
     program("%read_at");
     assert_eq!(arrives(&fixture, "c.csv", &[row("P000001", "4.00")]).await, "-P000002 P000001");
     let dated = SourceRow("P000001", "2017-07-03 09:00:00", "5.00", "");
@@ -72,7 +91,8 @@ async fn deleted_row_that_returns_in_a_later_full_file_is_delivered(db: Db) {
     assert_eq!(arrives(&fixture, "20170703.csv", &[new("b")]).await, "-P000001");
     assert_eq!(arrives(&fixture, "20170702.csv", &[old("c"), new("c")]).await, "", "a late file brings nothing back");
     fixture.program_with_deletions();
-    assert_eq!(arrives(&fixture, "20170704.csv", &[old("e"), old("gone"), new("e")]).await, "", "its last row is a deletion");
+    arrives(&fixture, "20170704.csv", &[old("e"), old("gone"), new("e")]).await;
+    assert_eq!(fixture.amounts(), "2.00", "its last row is a deletion");
     let older = SourceRow("P000001", "2017-01-01 09:00:00", "9.00", "");
     assert_eq!(arrives(&fixture, "20170705.csv", &[old("d"), older, new("d")]).await, "P000001");
     assert_eq!(fixture.amounts(), "1.00 2.00");

@@ -1,22 +1,21 @@
 //! The database is restored from a backup, and the bus has lost the records that were queued then.
 
-use std::{fs, time::Duration};
+use std::fs;
 
 use adapter::reread::job::{self, RereadRequest};
 use ledger::{actor::Actor, books::books, writeoff};
-use model::clock;
 
 use super::{FILES, FIXED, Fixture, ROWS, SourceRow, csv};
 use crate::{
     store::{Db, on_both},
-    support::{eventually, process::runs_with},
+    support::process::runs_with,
 };
 
 on_both! {
     unrouted_deletions_are_resent
     restore_requests_one_reread
     files_since_the_backup_are_read_before_waiting_ones
-    records_waiting_for_a_router_are_not_treated_as_lost
+    records_waiting_for_a_router_are_delivered_once
     reread_of_a_lost_unchanged_file_makes_a_late_one_stale
 }
 
@@ -95,30 +94,18 @@ async fn files_since_the_backup_are_read_before_waiting_ones(db: Db) {
     assert_eq!(job::list(store, None, 9).await.unwrap()[0].state, "done");
 }
 
-/// Otherwise the reread would deliver both corrections twice.
-async fn records_waiting_for_a_router_are_not_treated_as_lost(db: Db) {
+async fn records_waiting_for_a_router_are_delivered_once(db: Db) {
     let fixture = Fixture::new(db, FILES).await;
-    let store = &fixture.pipeline.store;
     fixture.program(FIXED);
     fs::create_dir_all(fixture.inbox()).unwrap();
     for (name, amount) in [("a.csv", "2.00"), ("b.csv", "3.00")] {
         fs::write(fixture.inbox().join(name), csv(&[SourceRow("P000001", "2017-08-01 09:00:00", amount, "")])).unwrap();
     }
-    let noted = "INSERT INTO queue_depth (queue, messages, at, oldest_at) VALUES ('records.0', 2, $1, $1)";
-    store.write(noted, &[clock::millis().into()]).await.unwrap();
     fixture.request_reread(RereadRequest::default()).await.unwrap();
-    let routers = async {
-        let is_read = async || store.read("SELECT 1 FROM file_seen", &[]).await.unwrap().len() == 2;
-        eventually(Duration::from_secs(30), "both files are read", is_read).await;
-        // The routers lag for longer than the reread takes.
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        fixture.pipeline.settle().await;
-        store.write("DELETE FROM queue_depth", &[]).await.unwrap();
-    };
-    tokio::join!(fixture.read(fixture.pipeline.bus.clone()), routers);
-    fixture.pipeline.settle().await;
+    // The routers start only after the reread has ended.
+    fixture.run().await;
     assert_eq!((fixture.delivered().as_str(), fixture.amounts().as_str()), ("P000001 P000001", "3.00"));
-    assert_eq!(fixture.pipeline.books().await, "2 received, 2 delivered");
+    assert_eq!(fixture.pipeline.books().await, "4 received, 2 delivered, 1 superseded, 1 duplicate");
 }
 
 /// Rereading the unchanged file must still advance the record's sequence, so that the late file is stale.

@@ -167,6 +167,20 @@ async fn audit_finds_rows_that_polling_missed(db: Db) {
     assert_eq!(fixture.dry_run().await.missing, 0, "an older version beside the last one");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn audit_has_missed_rows_delivered_without_a_full_load() {
+    let (_dir, pool, mut fixture) = over_a_table(&ROWS[..1]).await;
+    fixture.source.push_str("\nload = 'delta'");
+    fixture.program(FIXED);
+    fixture.run().await;
+    run(&pool, "INSERT INTO pay VALUES ('P000002', '2017-06-01 09:00:00', '1.00', '')").await;
+    fixture.run().await;
+    assert_eq!(fixture.delivered(), "P000001");
+    audit::request_repairs(&fixture.pipeline.store, &fixture.pipeline.keys, &fixture.spec(), &[fixture.dry_run().await]).await;
+    fixture.run().await;
+    assert_eq!(fixture.delivered(), "P000002");
+}
+
 /// One table's key list must not delete the records of the other, which is read later.
 #[tokio::test(flavor = "multi_thread")]
 async fn tables_that_share_their_keys_form_one_full_load() {

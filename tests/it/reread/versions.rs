@@ -315,8 +315,7 @@ async fn killed_reread_resumes_without_duplicates(db: Db) {
         fixture.pipeline.store.write(sql, &[]).await.unwrap();
     };
     // Leave out the column of `arrival` that SQLite generates.
-    let tables =
-        [("reread", "*"), ("dead", "*"), ("handed_over", "*"), ("push_counted", "*"), ("reread_word", "*"), ("arrival", ARRIVAL)];
+    let tables = [("reread", "*"), ("dead", "*"), ("handed_over", "*"), ("push_counted", "*"), ("arrival", ARRIVAL)];
     for (table, columns) in tables {
         sql(&format!("CREATE TABLE kept_{table} AS SELECT {columns} FROM {table}")).await;
     }

@@ -12,7 +12,7 @@ mod postgres;
 
 /// Tables that grow only with days, systems, partners or manual actions.
 const SMALL: &str = "_sqlx_migrations aid_site attempt audit backfill console_session console_user control dataschema_prefix dead_tally disaster_merge \
-     full_load handed_over held hourly identity_key_check identity_late identity_turn lake_table latest_past lease lease_member ledger_head ledger_part ledger_root \
+     full_load handed_over held hourly identity_key_check identity_late identity_turn ingest_position lake_table latest_past lease lease_member ledger_head ledger_part ledger_root \
      login_refused mailbox_head outbox_consumer outbox_depth outbox_tap partner_endpoint partner_file partner_key position process queue_depth refused_tally reread restored source_columns source_turn \
      stored_ids_until subject_scheme tally tally_past unit_population unrouted upgrade_step verification_appeal written_off";
 
@@ -48,8 +48,9 @@ const ALLOWED_SCANS: &[(&str, &str)] = &[
 const PREFIXES: [&str; 4] =
     ["at FROM partner_batch", "= receipt.delivery_id", "closed_at FROM dispute", "loss FROM aid_statement"];
 
-/// Fragments of the statements whose batches are joined with few rows: the receivers of one dispute.
-const SMALL_JOINS: &[&str] = &["UPDATE dispute_receiver SET state = 'received'"];
+/// Fragments of the statements whose batches are joined with few rows: the receivers of one dispute, and the full loads
+/// of an earlier release.
+const SMALL_JOINS: &[&str] = &["UPDATE dispute_receiver SET state = 'received'", "UPDATE fence SET cause = $2"];
 
 /// Low-cardinality columns.
 const LOW_CARDINALITY: &str =
@@ -175,8 +176,6 @@ async fn frequent_queries_use_indexes_that_skip_finished_rows() {
         ("services/verification/repository/files.rs", "remind_at <= $2", "remind_at<?)"),
         ("services/verification/repository/files.rs", "MAX(seq)", "(day=? AND provider=?)"),
         ("ingest/sources/repository/history.rs", "ORDER BY at DESC LIMIT", "file_seen_latest (system=? AND object=?)"),
-        ("ingest/sources/repository/loads.rs", "MAX(sequence)", "(system=? AND keys=? AND id>?)"),
-        ("ingest/sources/repository/loads.rs", "sequence > $3", "(system=? AND keys=? AND id>?)"),
         ("ingest/sources/repository/loads.rs", "WHEN load_id =", "(system=? AND keys=? AND id>?)"),
         ("ingest/sources/repository/loads.rs", "SELECT MAX(id) FROM", "(system=? AND keys=? AND id>?)"),
         ("delivery/targets/repository.rs", "MIN(name)", "(at>? AND at<?)"),

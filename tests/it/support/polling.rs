@@ -82,6 +82,22 @@ impl PollingHub {
         tokio::process::Command::from(command).output().await.unwrap().into()
     }
 
+    /// Polls once with the hub's clock moved by `offset`, such as `+1h`. Returns the received records and the gap of the books.
+    pub async fn poll_at(&self, offset: &str) -> (i64, i64) {
+        let config = self.path("civilhub.toml");
+        let mut command =
+            tokio::process::Command::from(program::command(&["--config", config.to_str().unwrap(), "serve", "--once"]));
+        command.envs([
+            ("LD_PRELOAD", "/usr/$LIB/faketime/libfaketimeMT.so.1"),
+            ("FAKETIME", offset),
+            ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
+        ]);
+        command.output().await.unwrap();
+        let books: Value = serde_json::from_str(&self.run(&["books", "-o", "json"]).await.stdout).unwrap();
+        let total = |column: &str| books["rows"].as_array().unwrap().iter().map(|row| row[column].as_i64().unwrap()).sum();
+        (total("received"), total("gap"))
+    }
+
     /// Polls once. Returns how many rows were accepted so far, and the distinct codes of the source's dead letters.
     pub async fn poll(&self) -> (i64, Vec<String>) {
         let served = self.run(&["serve", "--once"]).await;

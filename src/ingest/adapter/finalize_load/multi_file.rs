@@ -7,14 +7,14 @@ use db::Error;
 use sources::{
     file::may_be_parts,
     load::Load,
-    repository::loads::{self, EndedLoad, LoadState},
+    repository::loads::{self, EndedLoad, LoadKind, LoadState},
 };
 
 /// Returns whether the `next` file may be a further part or a correction of the full load (snapshot) `load`, judging by the
 /// file names. It may then contain the records that `load` lacks, and supersedes it. False if `load` arrived late or was
 /// already compared with the known keys.
 pub(super) fn continues_in(load: &EndedLoad, next: &Load) -> bool {
-    load.state == LoadState::Ended && !load.is_late && next.full.is_some() && may_be_parts(&load.file, &next.file)
+    load.state == LoadState::Ended && load.kind == LoadKind::File && next.is_snapshot() && may_be_parts(&load.file, &next.file)
 }
 
 /// Counts the unreadable rows in the other files of a multi-file full load (snapshot). Any of them may be a record that seems

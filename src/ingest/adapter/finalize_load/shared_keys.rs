@@ -5,7 +5,7 @@ use crate::ingest::Ingestor;
 use db::Error;
 use sources::{
     load::keys_of,
-    repository::loads::{self, EndedLoad, LoadId},
+    repository::loads::{self, EndedLoad, LoadId, LoadKind},
 };
 
 /// Combines `load` with the loads of the other source objects (such as tables) that share its record keys in the same scan for
@@ -15,7 +15,7 @@ use sources::{
 /// Returns `None` until all those objects are read. If that never happens, the next scan supersedes the load.
 pub(super) async fn combined_load(ingestor: &Ingestor, object: &str, load: &EndedLoad) -> Result<Option<EndedLoad>, Error> {
     let mut combined = load.clone();
-    if load.sequence != i64::MAX {
+    if load.kind != LoadKind::Scan {
         return Ok(Some(combined));
     }
     for other in &ingestor.spec.objects {

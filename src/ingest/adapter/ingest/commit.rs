@@ -24,7 +24,7 @@ use sources::{Batch, Position, load::key_store};
 impl Ingestor {
     pub(super) async fn commit(
         &mut self,
-        mapped: &mut MappedBatch,
+        mapped: &MappedBatch,
         batch: &Batch,
         from: Option<(&str, &Position)>,
     ) -> Result<(), Error> {
@@ -32,23 +32,19 @@ impl Ingestor {
         if let Some((object, previous)) = from {
             save_position(&mut tx, &self.spec.slug, object, previous, &batch.next).await?;
         }
-        if let (Some(load), Some((object, _))) = (&batch.load, from) {
-            let key_store = key_store::KeyStore { system: &self.spec.slug, object, load, keys: &self.shared.keys };
-            key_store.record_batch(&mut tx, &mapped.batch_keys, batch.bad.len()).await?;
+        polling::save_ingest_position(&mut tx, self.spec.slug.as_str()).await?;
+        if let Some((object, _)) = from {
+            self.record_keys(&mut tx, object, batch, &mapped.batch_keys).await?;
         }
         // Rows can repeat in three cases: a push is retried after a lost response, a polled page has too many rows to
         // remember, or a parent is read again for a child change that it already included.
         let is_touched = |object| self.spec.object(object).is_some_and(|object| object.options.contains_key("touch"));
         let repeats = from.is_none_or(|(object, _)| is_touched(object))
             || matches!(self.spec.kind, SourceKind::HttpPull | SourceKind::Soap);
-        let records = if repeats {
-            let order_keys = mapped.assign_order_keys();
-            let records: Vec<(&Event, i64)> = mapped.events.iter().zip(order_keys).collect();
-            insert_new_occurrences(&mut tx, &records).await?.len()
-        } else if from.is_some_and(|(object, _)| has_overlapping_object(&self.spec, object)) {
+        let records = if repeats || from.is_some_and(|(object, _)| has_overlapping_object(&self.spec, object)) {
             count_new_occurrences(&mut tx, &mapped.events).await?
         } else {
-            count_occurrences(&mapped.events)
+            count_occurrences(&mapped.events) - mapped.repeats
         };
         // A rejected row that is read again from the same origin has the same dead letter, and counts once.
         let rejected_rows = dead_letters::file(&mut tx, &self.shared.keys, &mapped.dead_letters).await?.new;
@@ -63,6 +59,19 @@ impl Ingestor {
         }
         self.chain.append(&mut tx, &entries).await?;
         tx.commit().await
+    }
+
+    /// Stores the keys of the batch that was mapped last, if it belongs to a load.
+    pub(crate) async fn record_keys(
+        &mut self,
+        tx: &mut Tx,
+        object: &str,
+        batch: &Batch,
+        keys: &key_store::BatchKeys,
+    ) -> Result<(), Error> {
+        let Some(load) = &batch.load else { return Ok(()) };
+        let key_store = key_store::KeyStore { system: &self.spec.slug, object, load, keys: &self.shared.keys };
+        key_store.record_batch(tx, keys, batch.bad.len(), |output| self.mapper.event_at(batch, output)).await
     }
 
     /// Closes the dead letters that rejected a whole file, for the files that this batch has now read, and returns the audit
@@ -119,22 +128,18 @@ pub(crate) fn has_overlapping_object(spec: &AdapterSpec, object: &str) -> bool {
     spec.objects.iter().any(overlaps)
 }
 
-/// Stores the events' occurrence IDs, and returns how many are new. The rest were already counted for reconciliation through
-/// another source object. The IDs are stored with the current time instead of a row-order sort key, because the order of the
-/// files decides which version is later.
+/// Stores the events' occurrence IDs, and returns how many reconciliation has not counted before.
 pub(crate) async fn count_new_occurrences(tx: &mut Tx, events: &[Event]) -> Result<usize, Error> {
-    let now = clock::millis();
-    let records: Vec<(&Event, i64)> = events.iter().map(|event| (event, now)).collect();
-    Ok(insert_new_occurrences(tx, &records).await?.len())
+    Ok(insert_new_occurrences(tx, &events.iter().collect::<Vec<_>>()).await?.len())
 }
 
-/// Stores each event's occurrence ID, and returns the IDs that reconciliation has not counted before. Each `i64` is the event's
-/// sort key in row order, comparable with those of dead letters.
+/// Stores each event's occurrence ID, and returns the IDs that reconciliation has not counted before.
 ///
 /// The IDs are kept permanently, like the `arrival` table. An API page or a push may repeat at any time, and counting it twice
 /// would show as a gap in reconciliation.
-pub(crate) async fn insert_new_occurrences(tx: &mut Tx, records: &[(&Event, i64)]) -> Result<Vec<String>, Error> {
-    let occurrences: Vec<_> = records.iter().map(|(event, order_key)| (&event.occurrence, *order_key)).collect();
+pub(crate) async fn insert_new_occurrences(tx: &mut Tx, events: &[&Event]) -> Result<Vec<String>, Error> {
+    let now = clock::millis();
+    let occurrences: Vec<_> = events.iter().map(|event| (&event.occurrence, now)).collect();
     ledger::repository::arrival::insert_counted(tx, &occurrences).await
 }
 

@@ -1,11 +1,11 @@
-//! The state of each polled source: its positions (`position`), its last poll (`source_turn`) and its audits (`audit`).
+//! The state of each polled source: its positions (`position`, `ingest_position`), its last poll (`source_turn`) and its audits (`audit`).
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
 use db::{Arg, Error, Row, Store, Tx};
-use model::clock;
+use model::{clock, event::version};
 use sources::Position;
 
 /// Loads the position from which normal polling continues to read a source object (one table or file pattern of an adapter).
@@ -30,6 +30,20 @@ pub(crate) async fn swap_position(
                WHERE position.position = $5";
     let args = [system.into(), object.into(), (&next.0).into(), clock::millis().into(), (&previous.0).into()];
     Ok(tx.execute(sql, &args).await? != 0)
+}
+
+/// Stores the greatest ingest position so far, so that the next process that reads this system continues after it.
+pub(crate) async fn save_ingest_position(tx: &mut Tx, system: &str) -> Result<(), Error> {
+    let sql = "INSERT INTO ingest_position (system, position) VALUES ($1, $2) \
+               ON CONFLICT (system) DO UPDATE SET position = excluded.position WHERE excluded.position > ingest_position.position";
+    tx.put(sql, [system.into(), version::last_position().into()]).await
+}
+
+/// Makes this process continue after the ingest positions that earlier processes used for a system, whatever their clocks were.
+pub(crate) async fn resume_ingest_position(store: &Store, system: &str) -> Result<(), Error> {
+    let rows = store.read("SELECT position FROM ingest_position WHERE system = $1", &[system.into()]).await?;
+    version::resume_after(rows.first().map_or(0, |row| row.int(0)));
+    Ok(())
 }
 
 /// Stores the time and result of a source system's latest poll. `reason` is the error message, or empty after a success.

@@ -1,13 +1,15 @@
-//! Reread jobs (`reread`), the versions that they have published or deferred (`reread_word`), and the queries that compare a
-//! batch with what the routers have stored.
+//! Reread jobs (`reread`), and the queries that compare a batch with what the routers have stored.
 
 use rustc_hash::FxHashSet;
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use db::{Error, Row, Store, Tx};
+use db::{Error, Row, Rows, Store, Tx};
 use model::clock;
-use versions::latest::WITHOUT_BODY;
+use versions::{
+    decide::StoredVersion,
+    repository::objects::{NO_VERSION, VERSION_COLUMNS, WITHOUT_BODY, stored_version},
+};
 
 /// The reread of one object.
 #[derive(Debug, Clone, Serialize)]
@@ -207,148 +209,36 @@ pub(crate) async fn save_failure(store: &Store, job: &RereadJob, reason: &str, i
     store.write(sql, &args).await.map(drop)
 }
 
-/// The state of an object that is kept until its reread ends.
-#[derive(Default)]
-pub(crate) struct ObjectState {
-    pub sequence: i64,
-    /// Empty if this reread has published nothing for the object.
-    pub content_key: String,
-    /// The index of the record in its batch.
-    pub index: usize,
-    /// The encrypted event of a deferred version, or empty.
-    pub deferred: String,
-}
-
-/// Upserts, for each record in `states`, the version that the reread `id` has published and the version that it holds back
-/// until its end. The record IDs must be distinct. A state with an empty content key (content hash) leaves the stored published
-/// version unchanged. `read_at` is when the source file was first read.
-pub(crate) async fn save_versions(tx: &mut Tx, id: &str, states: Vec<(&str, ObjectState)>, read_at: i64) -> Result<(), Error> {
-    let sql = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt, read_at) \
-                   SELECT $2, value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, $3 + CAST(value ->> 3 AS BIGINT), value ->> 4, CAST($4 AS BIGINT) FROM {rows} WHERE true \
-                   ON CONFLICT (id, object_id) DO UPDATE SET place = excluded.place, doubt = excluded.doubt, \
-                   sequence = CASE WHEN excluded.said = '' THEN reread_word.sequence ELSE excluded.sequence END, \
-                   read_at = CASE WHEN excluded.said = '' AND reread_word.said <> '' THEN reread_word.read_at ELSE excluded.read_at END, \
-                   said = CASE WHEN excluded.said = '' THEN reread_word.said ELSE excluded.said END";
-    let rows: Value = states
-        .into_iter()
-        .map(|(object, state)| json!([object, state.sequence, state.content_key, state.index, state.deferred]))
-        .collect();
-    tx.execute(sql, &[(&rows).into(), id.into(), clock::millis().into(), read_at.into()]).await.map(drop)
-}
-
-/// A version that waits for the end of its reread.
-pub(crate) struct DeferredVersion {
-    pub object: String,
-    /// The encrypted event.
-    pub event: String,
-}
-
-/// Returns up to `limit` record versions that the reread `id` has held back until its end, in reading order.
-pub(crate) async fn deferred_versions(store: &Store, id: &str, limit: i64) -> Result<Vec<DeferredVersion>, Error> {
-    let sql = "SELECT object_id, doubt FROM reread_word WHERE id = $1 AND doubt <> '' ORDER BY place, object_id LIMIT $2";
-    let rows = store.read(sql, &[id.into(), limit.into()]).await?;
-    Ok(rows.iter().map(|row| DeferredVersion { object: row.text(0), event: row.text(1) }).collect())
-}
-
-/// Discards these record versions, which the reread `id` had held back until its end.
-pub(crate) async fn clear_deferred(tx: &mut Tx, id: &str, versions: &[DeferredVersion]) -> Result<(), Error> {
-    let sql = "UPDATE reread_word SET doubt = '' WHERE id = $2 AND object_id IN (SELECT value ->> 0 FROM {rows})";
-    let rows: Value = versions.iter().map(|version| json!([version.object])).collect();
-    tx.execute(sql, &[(&rows).into(), id.into()]).await.map(drop)
-}
-
-/// Discards the record versions that the reread `id` has held back, for the records of which it has published no version.
-pub(crate) async fn clear_deferred_of_unpublished(tx: &mut Tx, id: &str) -> Result<(), Error> {
-    let sql = "UPDATE reread_word SET doubt = '' WHERE id = $1 AND doubt <> '' AND said = ''";
-    tx.execute(sql, &[id.into()]).await.map(drop)
-}
-
-/// Deletes one chunk of a reread's stored versions, unless one of its jobs is still open.
-const DELETE_VERSIONS_CHUNK: &str = "DELETE FROM reread_word WHERE id = $1 \
-     AND NOT EXISTS (SELECT 1 FROM reread WHERE id = $1 AND state = 'open') \
-     AND object_id IN (SELECT object_id FROM reread_word WHERE id = $1 ORDER BY object_id LIMIT 1000)";
-
-/// Deletes up to 1,000 of the rows in which the reread `id` tracks its published and deferred record versions, and returns how
-/// many. Deletes nothing while one of its jobs is open.
-pub(crate) async fn delete_versions_chunk(store: &Store, id: &str) -> Result<u64, Error> {
-    store.write(DELETE_VERSIONS_CHUNK, &[id.into()]).await
-}
-
-/// Deletes up to 1,000 of the reread's rows that track record versions, like [`delete_versions_chunk`] but in a transaction.
-/// Returns how many it deleted.
-pub(crate) async fn delete_versions_chunk_in(tx: &mut Tx, id: &str) -> Result<u64, Error> {
-    tx.execute(DELETE_VERSIONS_CHUNK, &[id.into()]).await
-}
-
-/// Returns the first reread ID after `after` that still has rows tracking its record versions, or `None` if there is none.
-pub(crate) async fn next_with_versions(store: &Store, after: &str) -> Result<Option<String>, Error> {
-    let sql = "SELECT id FROM reread_word WHERE id > $1 ORDER BY id LIMIT 1";
-    Ok(store.read(sql, &[after.into()]).await?.first().map(|row| row.text(0)))
-}
-
-/// The ids under which a record may have left a trace.
-pub(crate) struct RecordIds<'a> {
-    /// Its occurrence at the original read.
-    pub first_occurrence: &'a str,
-    pub occurrence: &'a str,
-    pub object: &'a str,
-    pub partition: &'a str,
-}
-
 /// One piece of stored state that concerns a record.
 pub(crate) enum RecordTrace {
     /// A router has counted this occurrence.
     Arrived { occurrence: String },
-    /// A lane has counted this occurrence, but no router has.
+    /// A delivery worker has counted this occurrence, but no router has.
     Early { occurrence: String, bookdate: String },
     /// The routers' latest version of an object.
-    Routed { object: String, content_key: String, sequence: i64, area: i64, is_hash_only: bool },
-    /// The last version of an object that this reread has published, and whether it has deferred another.
-    Reread { object: String, content_key: String, sequence: i64, read_at: i64, has_deferred: bool },
+    Routed { object: String, stored: StoredVersion, is_hash_only: bool },
     /// A partition with records that the router has rejected.
     Rejected { partition: String },
 }
 
-/// Returns what the hub already knows about the `records` of the reread `id`, in one query. For each record, that is whether it
-/// has arrived before, its latest version in the routers, the version that this reread published or deferred, and whether its
-/// partition has dead letters from routing.
-pub(crate) async fn record_traces(store: &Store, id: &str, records: &[RecordIds<'_>]) -> Result<Vec<RecordTrace>, Error> {
-    let ids: Value = records.iter().map(|ids| json!([ids.first_occurrence, ids.occurrence, ids.object, ids.partition])).collect();
-    let zero = "CAST(0 AS BIGINT)";
+/// Returns what the hub already knows about some records, in one query. Each row of `records` has the record's occurrence at
+/// its first read, its occurrence in this reread, its object id and its partition key.
+pub(crate) async fn record_traces(store: &Store, records: Rows) -> Result<Vec<RecordTrace>, Error> {
     let sql = format!(
-        "SELECT CASE WHEN state = 'early' THEN state ELSE 'arrived' END, occurrence, bookdate, {zero}, {zero} FROM arrival \
-             WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
-             UNION ALL SELECT CASE WHEN {WITHOUT_BODY} THEN 'bare' ELSE 'word' END, object_id, said, sequence, county \
-             FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
-             UNION ALL SELECT CASE WHEN doubt = '' THEN 'own' ELSE 'doubted' END, object_id, said, sequence, read_at FROM reread_word \
-             WHERE id = $2 AND object_id IN (SELECT value ->> 2 FROM {{rows}}) \
-             UNION ALL SELECT DISTINCT 'rejected', partition_key, '', {zero}, {zero} FROM dead \
-             WHERE partition_key IN (SELECT value ->> 3 FROM {{rows}}) AND stage = 'route' AND state = 'rejected'"
+        "SELECT CASE WHEN state = 'early' THEN state ELSE 'arrived' END, occurrence, bookdate, {NO_VERSION} FROM arrival \
+         WHERE occurrence IN (SELECT value ->> 0 FROM {{rows}} UNION SELECT value ->> 1 FROM {{rows}}) \
+         UNION ALL SELECT CASE WHEN {WITHOUT_BODY} THEN 'hash' ELSE 'routed' END, object_id, '', {VERSION_COLUMNS} \
+         FROM fence WHERE object_id IN (SELECT value ->> 2 FROM {{rows}}) \
+         UNION ALL SELECT DISTINCT 'rejected', partition_key, '', {NO_VERSION} FROM dead \
+         WHERE partition_key IN (SELECT value ->> 3 FROM {{rows}}) AND stage = 'route' AND state = 'rejected'"
     );
-    Ok(store.read(&sql, &[(&ids).into(), id.into()]).await?.iter().map(record_trace).collect())
-}
-
-fn record_trace(row: &Row) -> RecordTrace {
-    let name = row.text(1);
-    match row.str(0) {
-        "arrived" => RecordTrace::Arrived { occurrence: name },
-        "early" => RecordTrace::Early { occurrence: name, bookdate: row.text(2) },
-        "rejected" => RecordTrace::Rejected { partition: name },
-        kind @ ("word" | "bare") => RecordTrace::Routed {
-            object: name,
-            content_key: row.text(2),
-            sequence: row.int(3),
-            area: row.int(4),
-            is_hash_only: kind == "bare",
-        },
-        kind => RecordTrace::Reread {
-            object: name,
-            content_key: row.text(2),
-            sequence: row.int(3),
-            read_at: row.int(4),
-            has_deferred: kind == "doubted",
-        },
-    }
+    let trace = |row: &Row| match row.str(0) {
+        "arrived" => RecordTrace::Arrived { occurrence: row.text(1) },
+        "early" => RecordTrace::Early { occurrence: row.text(1), bookdate: row.text(2) },
+        "rejected" => RecordTrace::Rejected { partition: row.text(1) },
+        kind => RecordTrace::Routed { object: row.text(1), stored: stored_version(row, 3), is_hash_only: kind == "hash" },
+    };
+    Ok(store.read(&sql, &[records.into()]).await?.iter().map(trace).collect())
 }
 
 /// A record or rejected row that has not arrived.

@@ -94,7 +94,7 @@ pub(crate) async fn record_below_total(store: &Store, system: &str, object: &str
 }
 
 /// Checks every night, until cancelled, that all rows of the adapter in `dir` have reached the hub. The audit runs alongside
-/// normal polling and changes no records. For a source with polled full loads, it then requests a scan for deleted rows.
+/// normal polling and changes no records. Afterwards it requests the rereads that deliver what polling missed.
 pub fn nightly(dir: PathBuf, context: SourceContext, shared: AdapterContext) -> BoxFuture<'static, ()> {
     Box::pin(nightly_loop(dir, context, shared))
 }
@@ -119,6 +119,9 @@ async fn nightly_loop(dir: PathBuf, context: SourceContext, shared: AdapterConte
             () = shared.cancel.cancelled() => return,
             audited = audit(&spec, None, &shared.store, &shared.keys, &context) => audited,
         };
+        if let Ok(reports) = &audited {
+            request_repairs(&shared.store, &shared.keys, &spec, reports).await;
+        }
         if let Err(faults) = audited {
             let reason = Faults(faults).to_string();
             tracing::warn!(system = %slug, reason, "the nightly source audit failed");
@@ -129,6 +132,20 @@ async fn nightly_loop(dir: PathBuf, context: SourceContext, shared: AdapterConte
         }
         if has_loads {
             request_deletion_scan(&shared.store, &shared.keys, &spec).await;
+        }
+    }
+}
+
+/// Requests a reread of each table or endpoint in which an audit found rows that polling missed. A full load needs none, because
+/// its deletion scan reads every row anyway. A failure is only logged.
+pub async fn request_repairs(store: &Store, keys: &Keys, spec: &AdapterSpec, reports: &[DryRunReport]) {
+    let is_scanned = |object: &str| spec.object(object).is_some_and(|object| load::has_options(&object.options));
+    for report in
+        reports.iter().filter(|report| spec.kind != SourceKind::File && report.missing > 0 && !is_scanned(&report.object))
+    {
+        let request = RereadRequest { object: Some(report.object.clone()), ..RereadRequest::default() };
+        if let Err(fault) = request_reread(store, keys, spec, &request, "the hub").await {
+            tracing::warn!(system = %spec.slug, code = %fault.code, "cannot start a reread of the missed rows, retrying tomorrow");
         }
     }
 }

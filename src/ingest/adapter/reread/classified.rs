@@ -2,20 +2,31 @@
 
 use errors::Fault;
 use model::event::{Event, Occurrence};
-
-use super::classify::RereadAction;
 use sources::load::key_store::BatchKeys;
 
-/// How a record that differs from its object's latest version relates to it in time.
+/// What to do with a reread record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RereadAction {
+    /// The record is unchanged, or older than the latest version.
+    Skip,
+    /// The record is published, and receivers should get it.
+    Deliver,
+    /// The record is published only so that the router counts it, stores it or notes its version.
+    Publish,
+    /// The record was already published, but the process died before counting it.
+    AlreadyPublished,
+}
+
+/// How a record that differs from its object's latest version relates to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Differs {
     No,
     /// The record is newer and never arrived.
     Newer,
-    /// The record is older, and the latest version is not a deletion.
+    /// The record is older, and no full load would restore it.
     Older,
-    /// The row exists, but the latest version is a later deletion that no full load will undo.
-    Reappeared,
+    /// The row is back at an earlier state with the same time.
+    Undone,
 }
 
 /// One record.
@@ -23,39 +34,22 @@ pub struct Item {
     pub event: Event,
     pub object: String,
     pub action: RereadAction,
-    /// The record repeats the latest version of its object.
-    pub repeats: bool,
-    /// An older version of its object is deferred until the end of the reread.
-    pub has_deferred: bool,
     pub differs: Differs,
+    /// Whether the record loses against the latest version.
+    pub is_stale: bool,
     /// The occurrence that normal polling gives this record.
     pub first: Occurrence,
-    /// The original order key of a row that comes from a dead letter.
-    pub order_key: Option<i64>,
     pub row: usize,
-    /// The record's index among the outputs of its row.
-    pub output: usize,
 }
 
 impl Item {
-    /// Prepares a reread record to be published again under its original occurrence ID and reconciliation day (`bookdate`), to
-    /// complete routing that a router left unfinished. Receivers that already have it recognise the duplicate.
-    pub fn resume(&mut self, bookdate: &str) {
-        self.event.occurrence.clone_from(&self.first);
-        bookdate.clone_into(&mut self.event.bookdate);
-        self.action = match self.action {
-            RereadAction::Skip => RereadAction::PublishLate,
-            // A router treated it as the later version. If deferred, it might never be published. Any later version with the
-            // same sequence follows it.
-            RereadAction::Defer => RereadAction::Publish,
-            action => action,
-        };
+    pub fn is_outgoing(&self) -> bool {
+        matches!(self.action, RereadAction::Deliver | RereadAction::Publish)
     }
 
-    /// Returns whether the reread record carries the occurrence ID that normal polling gives it, in which case normal polling
-    /// counts it for reconciliation.
-    pub fn is_resumed(&self) -> bool {
-        self.event.occurrence == self.first
+    /// Returns whether the reread counts the record for reconciliation. It does not if the record keeps its first occurrence.
+    pub fn is_counted(&self) -> bool {
+        self.action != RereadAction::Skip && self.event.occurrence != self.first
     }
 }
 

@@ -14,7 +14,7 @@ use errors::Fault;
 use mapping::{Row, required::Column};
 use model::{clock, event::System};
 use settings::keys::Keys;
-use sources::{Batch, Error, FirstRead, Position, Source, UNREACHABLE};
+use sources::{Batch, Error, Position, ReadOrder, Source, UNREACHABLE, first_read_clock};
 
 /// The dead letters of one object.
 pub struct DeadLetterSource {
@@ -52,7 +52,10 @@ impl Source for DeadLetterSource {
         let mut batch = Batch { more: dead_letters.len() >= max, ..Batch::default() };
         for dead_letter in &dead_letters {
             last = DeadLetterCursor { place: dead_letter.ordinal, id: dead_letter.id.clone() };
-            batch.rows.extend(self.row(dead_letter).map_err(|error| Error::Unreachable(error.fault()))?);
+            if let Some(row) = self.row(dead_letter).map_err(|error| Error::Unreachable(error.fault()))? {
+                batch.rows.push(row);
+                batch.order.push(ReadOrder { position: dead_letter.ordinal, ..ReadOrder::default() });
+            }
         }
         batch.next = Position(serde_json::to_value(&last).unwrap_or_default());
         Ok(batch)
@@ -77,7 +80,7 @@ impl DeadLetterSource {
         if !self.required.iter().all(|column| has_column(&data, column)) {
             return Ok(None);
         }
-        let read_at = FirstRead { at: at.unwrap_or(dead_letter.at), is_superseded: true }.clock();
+        let read_at = first_read_clock(at.unwrap_or(dead_letter.at));
         let mut metadata = json!({ "read_at": clock::rfc3339(read_at), "today": clock::iso_date(read_at.date()) });
         if let Some(header) = header {
             metadata["header"] = header;

@@ -6,8 +6,7 @@ use rustc_hash::{FxBuildHasher, FxHashSet};
 use serde::Serialize;
 
 use super::{
-    classified::{Item, Missing},
-    classify::RereadAction,
+    classified::{Item, Missing, RereadAction},
     missed_updates::MissedUpdates,
     reader::Reader,
     request::{INVALID_REQUEST, RereadRequest, objects},
@@ -20,6 +19,7 @@ use crate::{
         polling,
         rereads::{self, MissingIds},
     },
+    row_mapper::RowMapper,
     spec::AdapterSpec,
 };
 use db::{Error, Store};
@@ -95,7 +95,7 @@ async fn scan_object(
     poll_position: &Position,
 ) -> Result<DryRunReport, Fault> {
     let failed = |text: String| Fault::new(SCAN_FAILED, format!("cannot scan `{object}`")).hint(text);
-    let (mut report, mut deferred) = (DryRunReport::default(), FxHashSet::default());
+    let (mut report, mut mapper) = (DryRunReport::default(), RowMapper::new(Arc::clone(&reader.spec), &reader.keys));
     let (mut missed_updates, mut reached) = (MissedUpdates::default(), None);
     // Several rows may resolve one dead letter: the versions of an object, or the rows of a file that was rejected as a whole.
     let mut closed: FxHashSet<u64> = FxHashSet::default();
@@ -104,7 +104,7 @@ async fn scan_object(
         if let Some(fault) = Unread::default().with(batch.skipped_file.as_deref()).fault() {
             return Err(failed(fault.message));
         }
-        let mut parts = reader.read(&batch).await.map_err(|error| failed(error.to_string()))?;
+        let mut parts = reader.read(&mut mapper, &object, &batch).await.map_err(|error| failed(error.to_string()))?;
         // Only available after the first read, when a table detects the type of its watermark.
         let reached = *reached.get_or_insert_with(|| source.reached(poll_position).unwrap_or(i64::MIN));
         let missed = |item: &Item| {
@@ -119,27 +119,16 @@ async fn scan_object(
         report.missing += parts.missing.len() as u64;
         let room = MAX_RECHECKED.saturating_sub(report.suspects.len());
         report.suspects.extend(parts.missing.into_iter().take(room));
-        for item in &parts.items {
-            match item.action {
-                RereadAction::Publish => {
-                    report.changed += 1;
-                    deferred.remove(&id_hash(&item.object));
-                }
-                RereadAction::Defer => drop(deferred.insert(id_hash(&item.object))),
-                _ if item.repeats => drop(deferred.remove(&id_hash(&item.object))),
-                _ => {}
-            }
-        }
+        report.changed += parts.items.iter().filter(|item| item.action == RereadAction::Deliver).count() as u64;
         position = batch.next;
         if !batch.more {
-            report.changed += deferred.len() as u64;
             report.missing += missed_updates.reverted_count();
             return Ok(DryRunReport { object, mended: closed.len() as u64, ..report });
         }
     }
 }
 
-/// Hashes a record or dead letter ID, so that distinct IDs can be counted without storing them. A prefix would not do, because
+/// Hashes a dead letter ID, so that distinct IDs can be counted without storing them. A prefix would not do, because
 /// IDs share prefixes.
 fn id_hash(id: &str) -> u64 {
     FxBuildHasher.hash_one(id)

@@ -1,7 +1,6 @@
 //! Reread jobs: one row per object, with its position and counts. A duplicate request adds no row.
 
 use serde_json::{Value, json};
-use tokio_util::sync::CancellationToken;
 
 pub use super::{
     request::{INVALID_REQUEST, RereadRequest, after_restore, request_reread},
@@ -37,20 +36,6 @@ pub async fn stop(store: &Store, system: &str, by: Actor<'_>) -> Result<u64, Err
     tx.commit().await.map(|()| stopped)
 }
 
-/// Deletes the rows in which finished, stopped and failed rereads tracked their record versions. There is one row per published
-/// record, so this runs in chunks, separately from completion and [`stop`].
-///
-/// # Errors
-/// The database failed.
-pub async fn purge_versions(store: &Store, cancel: &CancellationToken) -> Result<(), Error> {
-    let mut after = String::new();
-    while let Some(id) = rereads::next_with_versions(store, &after).await? {
-        while !cancel.is_cancelled() && rereads::delete_versions_chunk(store, &id).await? > 0 {}
-        after = id;
-    }
-    Ok(())
-}
-
 impl RereadJob {
     /// Advances the reread job's read position and adds to its counts. `done` also marks it as finished. Fails if another
     /// process has advanced or stopped the job.
@@ -76,9 +61,8 @@ impl RereadJob {
 mod tests {
     use super::*;
 
-    /// The stored versions include encrypted records, so they must not be kept forever.
     #[tokio::test]
-    async fn versions_are_purged_once_no_job_of_the_reread_is_open() {
+    async fn stopping_a_reread_is_logged_once() {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let insert_job = "INSERT INTO reread (id, system, object, turn, since, file, deliver, listing, state, position, seen, sent, mended, \
@@ -86,19 +70,11 @@ mod tests {
         for (id, object, state) in [("a", "A", "open"), ("b", "A", "stopped"), ("b", "B", "open"), ("c", "A", "stopped")] {
             store.write(insert_job, &[id.into(), object.into(), state.into()]).await.unwrap();
         }
-        let insert_versions = "INSERT INTO reread_word (id, object_id, sequence, said, place, doubt) SELECT $2, value ->> 0, 0, '', 0, 'x' FROM {rows}";
-        let objects: Value = (0..1001).map(|number| serde_json::json!([number.to_string()])).collect();
-        for id in ["a", "b", "c"] {
-            store.write(insert_versions, &[objects.to_string().into(), id.into()]).await.unwrap();
-        }
         let keys = settings::keys::Keys::dry_run();
         for stopped in [1, 0] {
             assert_eq!(stop(&store, "a", Actor::new("li", &keys)).await.unwrap(), stopped);
         }
         let entries = store.read("SELECT body ->> 'who' FROM ledger WHERE system = 'a'", &[]).await.unwrap();
         assert_eq!(entries.iter().map(|row| row.str(0)).collect::<Vec<_>>(), ["li"], "the ledger says who stopped it");
-        purge_versions(&store, &CancellationToken::new()).await.unwrap();
-        let left = store.read("SELECT id FROM reread_word", &[]).await.unwrap();
-        assert!(left.len() == 1001 && left.iter().all(|row| row.str(0) == "b"));
     }
 }

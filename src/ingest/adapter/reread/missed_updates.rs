@@ -7,10 +7,7 @@ use std::hash::BuildHasher;
 
 use rustc_hash::{FxBuildHasher, FxHashSet};
 
-use super::{
-    classified::{Differs, Item, Missing},
-    classify::RereadAction,
-};
+use super::classified::{Differs, Item, Missing};
 use crate::spec::{AdapterSpec, SourceKind};
 use mapping::Row;
 
@@ -32,11 +29,8 @@ impl MissedUpdates {
         let object = FxBuildHasher.hash_one(item.object.as_str());
         let is_in_order = watermark.div_euclid(1000) == item.event.sequence.div_euclid(1000);
         // Within the range that polls still cover, the next poll may notice that the row was reverted.
-        let went_back = item.action == RereadAction::Defer && watermark < reached;
-        if (matches!(item.differs, Differs::Older | Differs::Reappeared) || went_back)
-            && is_in_order
-            && is_sole_source(spec, item, row)
-        {
+        let went_back = item.differs == Differs::Undone && watermark < reached;
+        if (item.differs == Differs::Older || went_back) && is_in_order && is_sole_source(spec, item, row) {
             self.unmatched.insert(object);
         } else {
             self.unmatched.remove(&object);

@@ -5,13 +5,14 @@
 //! (`prior_state`). Unchanged records are not sent again, and changed records are delivered as usual. A row that was rejected
 //! earlier replaces its dead letter in the reconciliation of the original day.
 //!
-//! `job` stores the request, and `run` executes it batch by batch between normal polls. The two never read at the same time, so
-//! the version of an object that is read later is the newer one. `dry_run` only reports what would happen.
+//! A reread is an ordinary read: it publishes records with their provenance, and the router judges them. The comparison only
+//! spares the bus the records that would change nothing.
+//!
+//! `job` stores the request, and `run` executes it batch by batch between normal polls. `dry_run` only reports what would happen.
 
 mod after_restore;
 pub mod audit;
 mod classified;
-mod classify;
 mod dead_letter_source;
 pub mod dry_run;
 pub mod job;

@@ -204,7 +204,7 @@ impl ActiveReread {
     async fn step(&mut self, store: &Store) -> Result<Step, StepError> {
         let failed = |error: &dyn std::error::Error| error.to_string();
         let Some(source) = self.sources.get_mut(self.cursor.part) else {
-            return Ok(self.end(store).await?);
+            return Ok(self.end(store).await.map_err(|error| failed(&error))?);
         };
         let mut batch = source.read(&self.cursor.position, BATCH).await?;
         // The adapter was changed during this reread, and the source has skipped its rows.
@@ -237,19 +237,13 @@ impl ActiveReread {
         Ok(Step::More)
     }
 
-    /// Completes the reread job of this source object. After the reread's last job, first publishes the deferred record
-    /// versions, returning `Step::More` while some remain.
-    async fn end(&mut self, store: &Store) -> Result<Step, String> {
-        let failed = |error: Error| error.to_string();
-        let is_last = !rereads::has_open_siblings(store, &self.job).await.map_err(failed)?;
-        if is_last && self.work.publish_deferred(&self.job).await.map_err(failed)? {
+    /// Completes the reread job of this source object. The last job of a deletion scan first republishes lost deletions, because
+    /// only now is it known which keys have returned.
+    async fn end(&mut self, store: &Store) -> Result<Step, Error> {
+        let is_last = self.job.deletions && !rereads::has_open_siblings(store, &self.job).await?;
+        if is_last && !self.work.republish_deletions(&self.job).await? {
             return Ok(Step::More);
         }
-        self.close(store, is_last).await.map_err(failed)?;
-        Ok(Step::Ended)
-    }
-
-    async fn close(&mut self, store: &Store, is_last: bool) -> Result<(), Error> {
         let mut tx = store.begin().await?;
         self.job.advance(&mut tx, &Value::Null, true, StepCounts::default()).await?;
         if let Some(fault) = self.cursor.unread.fault().or_else(|| self.cursor.has_shifted.then(pages_shifted_error)) {
@@ -257,16 +251,12 @@ impl ActiveReread {
             let (system, object) = (self.job.system.as_str(), self.job.object.as_str());
             tracing::warn!(system, object, code = %fault.code, "the reread finished but skipped some data");
         }
-        if is_last {
-            // Deleting millions of rows would exceed the statement timeout. `purge_versions` deletes the rest.
-            rereads::delete_versions_chunk_in(&mut tx, &self.job.id).await?;
-        }
         if self.pushed {
             // Only the sender has the other pushed rows. Allow it to resend them under the same ids.
             let since = parse_time_millis(&self.job.since).unwrap_or_default();
             history::delete_pushes_since(&mut tx, SourceObject { system: &self.job.system, object: &self.job.object }, since)
                 .await?;
         }
-        tx.commit().await
+        tx.commit().await.map(|()| Step::Ended)
     }
 }

@@ -10,7 +10,7 @@ use crate::{
     spec::{AdapterSpec, ObjectSpec, SourceKind},
 };
 use errors::Faults;
-use sources::{Batch, ObjectOptions, Position, Source, SourceContext, parse_time_millis};
+use sources::{Batch, ObjectOptions, Position, Source, SourceContext, load::LoadRole, parse_time_millis};
 
 /// Returns the name, key columns and source options of each of an adapter's source objects (tables or file patterns).
 pub fn options_of(spec: &AdapterSpec) -> Vec<ObjectOptions> {
@@ -81,7 +81,7 @@ impl Source for FullLoadSource {
     async fn read(&mut self, position: &Position, max: usize) -> Result<Batch, sources::Error> {
         let mut batch = self.source.read(position, max).await?;
         if let Some(load) = &mut batch.load {
-            (load.full, load.is_scan, load.ended) = (Some(self.id.clone()), true, !batch.more);
+            (load.id, load.role, load.ended) = (self.id.clone(), LoadRole::Scan, !batch.more);
         }
         Ok(batch)
     }

@@ -5,10 +5,10 @@ use std::{collections::BTreeMap, sync::Arc};
 use rustc_hash::FxHashSet;
 use serde_json::{Value, json};
 
-use super::{classified::ClassifiedBatch, classify::RereadAction, job::RereadJob, reader::Reader};
+use super::{classified::ClassifiedBatch, job::RereadJob, reader::Reader};
 use crate::{
     ingest::{AdapterContext, Ingestor, insert_new_occurrences, rejection_entry},
-    repository::rereads::{self, StepCounts},
+    repository::{polling, rereads::StepCounts},
     row_dead_letters,
     spec::AdapterSpec,
 };
@@ -19,15 +19,8 @@ use dead_letters::{
 };
 use ledger::{Entry, Kind, source_counts};
 use model::{clock, event::Event};
-use sources::{
-    Batch,
-    load::{key_store, tombstone_outbox},
-};
+use sources::{Batch, load::tombstone_outbox};
 use telemetry::record;
-use versions::latest::REDELIVERY_MARKER;
-
-mod await_routers;
-mod deferred;
 
 /// The reason stored in the ledger and with closed dead letters.
 const CLOSE_REASON: &str = "its source was read again";
@@ -55,10 +48,8 @@ impl BatchProcessor {
             return Ok(false);
         }
         record::rows_read(&self.reader.spec.slug, batch.rows.len() + batch.bad.len());
-        let Some(mut parts) = Box::pin(self.read_after_routers(batch)).await? else { return Ok(false) };
-        self.reader.record_present_keys(&job.object, batch, &mut parts);
-        self.mark_for_redelivery(job, &parts).await?;
-        let outgoing = parts.items.iter().filter(|item| matches!(item.action, RereadAction::Publish | RereadAction::PublishLate));
+        let parts = Box::pin(self.reader.read(&mut self.ingestor.mapper, &job.object, batch)).await?;
+        let outgoing = parts.items.iter().filter(|item| item.is_outgoing());
         if !self.ingestor.publish(outgoing.clone().map(|item| item.event.clone()).collect()).await? {
             return Ok(false);
         }
@@ -66,19 +57,15 @@ impl BatchProcessor {
         let result = self.commit(job, batch, &parts, next).await;
         let result = self.sync_chain(result).await;
         if matches!(result, Err(Error::Conflict(_))) {
-            let sent: Vec<_> = outgoing
-                .filter(|item| !item.is_resumed())
-                .map(|item| (&item.event, item.order_key.unwrap_or_else(dead_letters::next_ordinal)))
-                .collect();
+            let sent: Vec<_> = outgoing.filter(|item| item.is_counted()).map(|item| &item.event).collect();
             self.count_separately(&sent).await?;
         }
         result.map(|()| true)
     }
 
     /// Adds the published records `sent` to the daily reconciliation counts, in a separate transaction. They must be counted
-    /// even if the reread was stopped, because it will not process them again. Each `i64` is the record's sort key in row
-    /// order.
-    async fn count_separately(&self, sent: &[(&Event, i64)]) -> Result<(), Error> {
+    /// even if the reread was stopped, because it will not process them again.
+    async fn count_separately(&self, sent: &[&Event]) -> Result<(), Error> {
         let (mut tx, mut days) = (self.reader.store.begin().await?, DailyCounts::new());
         count(&mut tx, sent, &mut days).await?;
         for (day, (records, rejected)) in days {
@@ -92,7 +79,7 @@ impl BatchProcessor {
     ///
     /// An ordinary reread calls this first, before any row that the deletions would undo. A scan for deleted rows calls it
     /// last, once it knows which keys have returned.
-    async fn republish_deletions(&self, job: &RereadJob) -> Result<bool, Error> {
+    pub async fn republish_deletions(&self, job: &RereadJob) -> Result<bool, Error> {
         tombstone_outbox::sweep(&self.reader.store, &job.system).await?;
         let mut after = String::new();
         loop {
@@ -125,29 +112,12 @@ impl BatchProcessor {
         result
     }
 
-    /// Makes the router deliver unchanged records again, if `job` asks for redelivery. It appends a marker to the stored
-    /// content hash of each record about to be published, so that the router sees the repeat as a change and not as a
-    /// duplicate.
-    async fn mark_for_redelivery(&self, job: &RereadJob, parts: &ClassifiedBatch) -> Result<(), Error> {
-        let outgoing = parts.items.iter().filter(|item| job.deliver && item.action == RereadAction::Publish);
-        let latest: Vec<(&str, String)> = outgoing.map(|item| (item.object.as_str(), item.event.content_key())).collect();
-        if latest.is_empty() {
-            return Ok(());
-        }
-        versions::repository::objects::append_to_content_keys(&self.reader.store, &latest, REDELIVERY_MARKER).await
-    }
-
     async fn commit(&mut self, job: &RereadJob, batch: &Batch, parts: &ClassifiedBatch, next: &Value) -> Result<(), Error> {
         let system = self.reader.spec.slug.clone();
         let dead_letters = self.dead_letters(batch, parts);
         let mut tx = self.reader.store.begin().await?;
         let mut days = DailyCounts::new();
-        let counted = parts
-            .items
-            .iter()
-            .filter(|item| !matches!(item.action, RereadAction::Skip | RereadAction::Defer) && !item.is_resumed());
-        let counted: Vec<(&Event, i64)> =
-            counted.map(|item| (&item.event, item.order_key.unwrap_or_else(dead_letters::next_ordinal))).collect();
+        let counted: Vec<&Event> = parts.items.iter().filter(|item| item.is_counted()).map(|item| &item.event).collect();
         count(&mut tx, &counted, &mut days).await?;
         let mut entries =
             row_dead_letters::close(&mut tx, &system, parts.resolved.iter().map(String::as_str), CLOSE_REASON).await?;
@@ -159,21 +129,11 @@ impl BatchProcessor {
         for (day, (records, rejected)) in days {
             source_counts::add(&mut tx, system.as_str(), &day, records, rejected).await?;
         }
-        if let Some(load) = &batch.load {
-            let book = key_store::KeyStore { system: &system, object: &job.object, load, keys: &self.reader.keys };
-            book.record_batch(&mut tx, &parts.batch_keys, batch.bad.len()).await?;
-        }
-        self.save_versions(&mut tx, job, parts, batch.first_read.map_or(0, |first| first.at)).await?;
-        if batch.skipped_file.is_some() {
-            // The skipped file may hold later versions than the deferred ones, and publishing those would undo them. The
-            // exception is an object for which this reread already published an earlier version, which the deferred one must
-            // override.
-            rereads::clear_deferred_of_unpublished(&mut tx, &job.id).await?;
-        }
+        self.ingestor.record_keys(&mut tx, &job.object, batch, &parts.batch_keys).await?;
+        polling::save_ingest_position(&mut tx, system.as_str()).await?;
         self.ingestor.columns.persist(&mut tx, &system).await?;
         self.ingestor.chain.append(&mut tx, &entries).await?;
-        let sent =
-            parts.items.iter().filter(|item| matches!(item.action, RereadAction::Publish | RereadAction::PublishLate)).count();
+        let sent = parts.items.iter().filter(|item| item.is_outgoing()).count();
         let counts = StepCounts {
             seen: to_i64(batch.rows.len() + batch.bad.len()),
             sent: to_i64(sent),
@@ -193,11 +153,10 @@ impl BatchProcessor {
     }
 }
 
-/// Stores the occurrences of `records` and adds each new one to `days`, under its book date (reconciliation day). Each `i64` is
-/// the record's order key.
-async fn count(tx: &mut Tx, records: &[(&Event, i64)], days: &mut DailyCounts) -> Result<(), Error> {
+/// Stores the occurrences of `records` and adds each new one to `days`, under its book date (reconciliation day).
+async fn count(tx: &mut Tx, records: &[&Event], days: &mut DailyCounts) -> Result<(), Error> {
     let mut inserted: FxHashSet<String> = insert_new_occurrences(tx, records).await?.into_iter().collect();
-    for (event, _) in records {
+    for event in records {
         if inserted.remove(event.occurrence.as_str()) {
             days.entry(event.bookdate.clone()).or_default().0 += 1;
         }

@@ -4,11 +4,10 @@
 //! A record's timestamp becomes the start of its day plus the file number in milliseconds. Loads, rereads and receivers treat
 //! it like any other timestamp, and it depends only on the file name.
 
-use super::{AdapterSpec, ObjectSpec, SourceKind};
+use super::{AdapterSpec, SourceKind};
 use errors::{Code, Fault};
 use mapping::{Mapped, Row};
 use model::{clock, toml_reader::Section};
-use sources::COUNTED_FROM;
 
 /// The `[counter]` table is invalid.
 const COUNTER_INVALID: Code = Code::new(3025);
@@ -70,12 +69,6 @@ impl NamePattern {
 }
 
 impl FileCounter {
-    /// Adds the first day of file numbering (`from`) to a source object's options. From that day on, its source need not warn
-    /// about files that arrive out of order.
-    pub(super) fn configure_object(&self, object: &mut ObjectSpec) {
-        object.options.insert(COUNTED_FROM.to_owned(), clock::day_of(self.from).replace('-', "").into());
-    }
-
     /// Parses a file name into the start of its day, in Unix milliseconds, and its number within that day. Returns `None` if
     /// the name matches no pattern.
     fn day_and_number(&self, file: &str) -> Option<(i64, i64)> {
@@ -238,7 +231,6 @@ from = "2017-07-03"
         ] {
             assert_eq!(counter_offset(&spec, &mut last, file, day), expected, "{file}");
         }
-        assert_eq!(spec.objects[0].options[COUNTED_FROM].as_str(), Some("20170703"));
         let without = load(TOML.split("[counter]").next().unwrap()).unwrap();
         assert_eq!(counter_offset(&without, &mut last, "d_20170703_2.csv", "2017-07-03"), Ok(0));
     }

@@ -78,9 +78,7 @@ fn build(root: &Section<'_>, dir: &Path, mode: CompileMode) -> Option<AdapterSpe
     if kind == Some(SourceKind::Sql) {
         removed_rows::default_to_full_load(&mut objects);
     }
-    if let Some(counter) = &counter {
-        objects.iter_mut().for_each(|object| counter.configure_object(object));
-    }
+
     Some(AdapterSpec {
         slug: System::from(slug),
         name: name?,

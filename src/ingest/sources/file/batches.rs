@@ -12,9 +12,11 @@ use super::{
     name, reader,
     state::{FilePosition, FileStage},
 };
+use crate::ReadOrder;
 use crate::{Batch, Error, Position, Source, load::Load};
 use errors::Fault;
 use formats::sidecar::unless_gone;
+use model::{clock, event::version::Rank};
 
 /// Maximum number of files in one batch.
 const MAX_FILES_PER_BATCH: usize = 64;
@@ -193,10 +195,21 @@ impl FileSource {
         Ok(batch)
     }
 
+    /// Returns the rank that the name of a file implies, if the file is first read at `read_at` (Unix milliseconds).
+    pub(super) fn rank_of(&self, file: &str, read_at: i64) -> Rank {
+        let list = self.loads.as_ref().map_or(&self.history.object, |loads| &loads.keys);
+        let is_delta = self.loads.as_ref().is_some_and(|loads| !loads.is_full(file));
+        name::rank(file, list, is_delta, &clock::day_of(read_at).replace('-', ""))
+    }
+
     /// Describes the full load or delta that this file contains, marked as ended once the file is completely read. Returns
     /// `None` if the source object has no `load` option, or if the file was rejected or disappeared before its end.
     pub(super) fn load_of_file(&self, state: &FilePosition) -> Option<Load> {
-        let load = self.loads.as_ref()?.of_file(&state.file, &state.load_id(), name::date_in_name(&state.file));
+        let load = Load {
+            order: ReadOrder { position: state.started, rank: state.rank },
+
+            ..self.loads.as_ref()?.of_file(&state.file, &state.load_id())
+        };
         match state.stage {
             FileStage::Open | FileStage::Unconfirmed => Some(load),
             FileStage::Read => Some(Load { ended: true, ..load }),

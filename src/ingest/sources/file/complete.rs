@@ -76,7 +76,7 @@ impl FileSource {
         // The SFTP fetch has already waited for the upload to complete.
         if self.format.may_be_cut()
             && self.remote.is_none()
-            && let Some(load) = batch.load.as_mut().filter(|load| load.ended && load.full.is_some())
+            && let Some(load) = batch.load.as_mut().filter(|load| load.ended && load.is_snapshot())
             && let Some(state) = FilePosition::decode(&batch.next)
         {
             load.ended = false;
@@ -116,7 +116,7 @@ impl FileSource {
     async fn lacks_known_keys(&mut self, state: &FilePosition) -> Result<bool, Error> {
         let Some(load) = self.load_of_file(state) else { return Ok(false) };
         let keys = KeySet { system: self.history.system.as_str(), name: &load.keys };
-        let found = loads::has_key_outside(&self.history.store, keys, load.full.as_deref().unwrap_or_default()).await;
+        let found = loads::has_key_outside(&self.history.store, keys, &load.id).await;
         found.map_err(|error| database_error(&error))
     }
 

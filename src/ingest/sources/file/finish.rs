@@ -22,7 +22,6 @@ impl FileSource {
         if read.is_empty() {
             return Ok(());
         }
-        self.history.warn_out_of_order(&read).await.map_err(|error| database_error(&error))?;
         self.history.add(&read).await.map_err(|error| database_error(&error))?;
         let mut done = Vec::new();
         for (stamp, state) in stamps.into_iter().zip(read) {

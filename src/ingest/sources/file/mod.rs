@@ -35,7 +35,6 @@ mod grown_after_archive;
 mod history;
 mod name;
 mod next_file;
-mod out_of_order;
 pub mod probe;
 mod reader;
 mod reread;

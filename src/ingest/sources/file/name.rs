@@ -6,6 +6,7 @@
 use std::{cmp::Ordering, collections::BTreeSet};
 
 use crate::load::LoadConfig;
+use model::event::version::{FileName, Rank};
 
 /// Returns the dates and division codes in the file name `name`, joined by spaces, if they differ from those in `first`, the
 /// name under which the same content first arrived. Otherwise returns `None`. Extra numbers at the end are ignored, because
@@ -23,6 +24,29 @@ pub(super) fn distinguishing_numbers(name: &str, first: &str) -> Option<String> 
 pub(super) fn date_in_name(name: &str) -> Option<String> {
     let is_day = |number: &String| number.len() != 7 && number.starts_with("20") && ("01"..="12").contains(&&number[4..6]);
     long_numbers(name).into_iter().find(is_day).map(|number| number.chars().take(8).collect())
+}
+
+/// Parses a file name into its rank within `list`. A date after `today` (`yyyymmdd`) is ignored, because such a typo would make
+/// all other files late.
+///
+/// The digits beside the date order a day's files if they look like a counter or a time of day. Otherwise they are part of the
+/// series, like the letters and division codes, so that such files keep their order of arrival.
+pub(super) fn rank(name: &str, list: &str, is_delta: bool, today: &str) -> Rank {
+    let Some(date) = date_in_name(name).filter(|date| date.as_str() <= today) else {
+        return Rank::of_file(FileName { date: 0, list, is_delta, series: name, number: 0 });
+    };
+    // `X (1)` is a copy of `X`.
+    let original = stem(name).trim_end_matches(|c: char| c.is_ascii_digit() || ")）".contains(c));
+    let original = original.strip_suffix(['(', '（']).unwrap_or_else(|| stem(name));
+    let [words, divisions] = series_key(name);
+    let digits: String = original.chars().filter(char::is_ascii_digit).collect();
+    let rest = digits.replacen(&date, "", 1).replacen(&divisions, "", 1);
+    let is_ordered = !has_code(name) && rest.len() <= 6 && (rest.len() != 5 || rest.starts_with('0'));
+    let number = format!("0{rest}").parse().ok().filter(|number| is_ordered && *number < 240_000);
+    // `11` and `1030` may both be times of day, so numbers of different widths are not compared.
+    let kind = if number.is_some() { format!("width {}", rest.len().max(2)) } else { original.to_owned() };
+    let date = format!("{date:0<8}").parse().unwrap_or_default();
+    Rank::of_file(FileName { date, list, is_delta, series: &format!("{words} {divisions} {kind}"), number: number.unwrap_or(0) })
 }
 
 /// Compares the dates in two names, if both have one.
@@ -186,6 +210,32 @@ mod tests {
                 assert_eq!(remaining, &names[read..]);
             }
             assert!(names.is_sorted_by(|name, next| compare_counters(name, next).is_lt()), "{list}");
+        }
+    }
+
+    #[test]
+    fn names_order_files_only_where_they_are_clear() {
+        let rank = |name: &str| rank(&format!("{name}.csv"), "list", false, "20261231");
+        for (earlier, later) in [
+            ("C20261201", "C20261202"),
+            ("C20261201_补发", "C20261202"),
+            ("C20261201", "C20261201_2"),
+            ("d_2026-12-01_9", "d_2026-12-01_10"),
+            ("d20261201093000", "d20261201110000"),
+            ("d_220102_20261201_1 (3)", "d_220102_20261201_2"),
+        ] {
+            assert_eq!(rank(earlier).order(rank(later)), Some(Ordering::Less), "{earlier} {later}");
+        }
+        for (one, other) in [
+            ("d_20261201", "d_20261201 (1)"),
+            ("d_20261201_2", "d_20261201_1_fix"),
+            ("d_20261201_220102", "d_20261201_220103"),
+            ("d_20261201_83721", "d_20261201_19004"),
+            ("d_20261201_11", "d_20261201_1030"),
+            ("d_20261201", "d_20271201"),
+            ("a", "b"),
+        ] {
+            assert_eq!(rank(one).order(rank(other)), None, "{one} {other}");
         }
     }
 

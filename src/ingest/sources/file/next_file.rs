@@ -15,6 +15,7 @@ use super::{
     state::{FileHistory, FilePosition, FileStage},
 };
 use formats::{glob, resource_exhaustion, sidecar};
+use model::{clock, event::version};
 
 impl FileSource {
     /// Returns the next file to read, hashed and verified, or `NextFile::Nothing` if none is ready. Scans the drop folder when
@@ -89,6 +90,8 @@ impl FileSource {
             }
             let state = FilePosition {
                 second: self.folder.scanned_sidecar(&name),
+                started: version::reserve_positions(1),
+                rank: self.rank_of(&name, clock::millis()),
                 ..FilePosition::at_start(name.clone(), digest, &stamp)
             };
             match self.open_or_skip(state, stamp, batch).await? {

@@ -13,6 +13,7 @@ use crate::{BATCH_BYTES, BadRow, Batch};
 use errors::Fault;
 use formats::{Format, RowReader, resource_exhaustion};
 use mapping::Row;
+use model::event::version;
 
 /// Verifies a whole file and opens it at its first row, or returns it as rejected with its errors. Returns `NextFile::Nothing`
 /// if its metadata no longer matches `stamp`.
@@ -91,14 +92,17 @@ pub fn fill(
         open.disk.check()?;
         match next {
             Some(Ok(decoded)) => {
-                (open.state.member, open.state.row) = (member(&*open.rows), decoded.number);
+                open.state.advance(member(&*open.rows), decoded.number);
+                let order = open.state.read_order();
+                version::resume_after(order.position);
+                batch.order.push(order);
                 bytes += decoded.data.weight();
                 batch.rows.push(row(object, &open, decoded));
             }
             Some(Err(bad)) => {
                 // Archive members are opened while reading, so resources may run out here.
                 resource_exhaustion::fail_if_exhausted(&bad.faults)?;
-                (open.state.member, open.state.row) = (member(&*open.rows), bad.number);
+                open.state.advance(member(&*open.rows), bad.number);
                 bytes += bad.raw.len();
                 batch.bad.push(bad_row(object, &open, bad));
             }

@@ -7,7 +7,7 @@
 mod action;
 mod entry;
 
-use std::{collections::HashSet, path::PathBuf, time::Duration};
+use std::{path::PathBuf, time::Duration};
 
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -21,10 +21,7 @@ use super::{
     sftp::SftpFetcher,
     state::{FilePosition, FileStage},
 };
-use crate::{
-    Batch, Source,
-    repository::history::{SystemFileRead, file_reads, system_file_reads},
-};
+use crate::{Batch, Source, load::LoadRole, repository::history::file_reads};
 use entry::{ArchivedFile, ReadTimes, list_folder};
 use errors::Fault;
 use files::permissions;
@@ -60,9 +57,6 @@ pub struct FileRereader {
     scope: crate::RereadScope,
     /// The files still to be read, in reverse order.
     remaining: Option<Vec<ArchivedFile>>,
-    /// The latest read time (Unix milliseconds) of the system's files that are not part of this reread: those of other
-    /// objects, those not requested, and those removed.
-    latest_excluded_at: i64,
     /// The file that the last read was working on, or `None` if the drop folder itself failed.
     current: Option<ArchivedFile>,
 }
@@ -71,7 +65,7 @@ impl FileRereader {
     pub fn new(mut files: FileSource, scope: &crate::RereadScope) -> Self {
         files.attempts_in.take_if(|_| scope.dry_run);
         let (inbox, settle) = (files.folder.path().to_owned(), files.folder.settle());
-        Self { files, inbox, settle, scope: scope.clone(), remaining: None, latest_excluded_at: 0, current: None }
+        Self { files, inbox, settle, scope: scope.clone(), remaining: None, current: None }
     }
 
     /// Returns the next archived or quarantined file to reread after the one in `cursor`, or `None` if none remain.
@@ -141,23 +135,13 @@ impl FileRereader {
         Ok(())
     }
 
-    async fn latest_excluded_read(&mut self, entries: &[ArchivedFile]) -> Result<i64, Error> {
-        let history = &self.files.history;
-        let reads = system_file_reads(&history.store, history.system.as_str()).await.map_err(|error| database_error(&error))?;
-        let listed: HashSet<String> = entries.iter().map(ArchivedFile::original_name).collect();
-        let is_reread = |read: &SystemFileRead| read.object == history.object && listed.contains(&read.file);
-        Ok(reads.iter().filter(|read| !is_reread(read)).map(|read| read.at).max().unwrap_or_default())
-    }
-
     /// Rereads up to `max` rows from the archived file that `position` points into, or else from the next archived or
     /// quarantined file. Lists those files on the first call.
     async fn read_file(&mut self, position: &Position, max: usize) -> Result<Batch, Error> {
         let mut cursor: RereadCursor = serde_json::from_value(position.0.clone()).unwrap_or_default();
         if self.remaining.is_none() {
             self.fetch().await?;
-            let entries = self.list().await?;
-            self.latest_excluded_at = self.latest_excluded_read(&entries).await?;
-            self.remaining = Some(entries);
+            self.remaining = Some(self.list().await?);
         }
         if let (Some(entry), Some(state)) = (cursor.file.clone(), cursor.state.take()) {
             self.current = Some(entry.clone());
@@ -228,7 +212,7 @@ impl FileRereader {
         }
         if let Some(load) = &mut batch.load {
             // An old full file must not delete records that it lacks today.
-            (load.original_id, load.dated, load.ended) = (load.full.take(), None, false);
+            (load.role, load.ended) = (LoadRole::Reread { is_full: load.role == LoadRole::Full }, false);
         }
         let state = FilePosition::decode(&batch.next);
         if let Some(state) = &state {
@@ -237,8 +221,7 @@ impl FileRereader {
         // A duplicate file gets the read time of its original.
         let digest = state.as_ref().map_or("", |state| state.digest.as_str());
         let record = self.files.history.find_record(digest).await.map_err(|error| database_error(&error))?;
-        let at = record.map_or(entry.at, |record| record.at);
-        batch.first_read = Some(crate::FirstRead { at, is_superseded: self.latest_excluded_at >= entry.at });
+        batch.first_read_at = Some(record.map_or(entry.at, |record| record.at));
         if state.as_ref().is_some_and(|state| state.stage == FileStage::Gone) {
             batch.bad.clear();
         }

@@ -16,8 +16,8 @@ use super::{
     truncated::UploadWaits,
 };
 use crate::{
-    COUNTED_FROM, NAME_COUNTS, ObjectOptions, Position, RereadScope, Source, SourceContext, Sources, build_per_object,
-    load::LoadConfig, source_options,
+    NAME_COUNTS, ObjectOptions, Position, RereadScope, Source, SourceContext, Sources, build_per_object, load::LoadConfig,
+    source_options,
 };
 use errors::Fault;
 use formats::{
@@ -153,7 +153,6 @@ fn history(system: &System, object: &ObjectOptions, table: &toml::Table, context
         system: system.clone(),
         object: object.name.clone(),
         name_counts: table.contains_key(NAME_COUNTS),
-        counted_from: table.get(COUNTED_FROM).and_then(toml::Value::as_str).map(str::to_owned),
         loads: Vec::new(),
     }
 }
@@ -228,7 +227,6 @@ pub fn parse_file_options(table: &toml::Table) -> Result<FileSelection, Vec<Faul
         return Err(vec![options::invalid_option("files", "is missing").expected("a file name with `*` and `?`")]);
     };
     table.remove(NAME_COUNTS);
-    table.remove(COUNTED_FROM);
     let key = table.remove("key");
     let name = table.remove("format").and_then(|format| format.as_str().map(str::to_owned)).unwrap_or_default();
     // Other formats leave the check for a key to the mapping script.

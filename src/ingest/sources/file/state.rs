@@ -9,13 +9,14 @@ use super::{
 };
 pub use crate::repository::history::FileRecord;
 use crate::{
-    Position,
+    Position, ReadOrder,
     load::LoadConfig,
     repository::history::{self, FinishedFile, SourceObject},
 };
 use db::{Error, Store};
 use errors::Fault;
 use model::event::System;
+use model::event::version::Rank;
 
 /// Number of an object's latest files that duplicate detection considers.
 const HISTORY_DEPTH: i64 = 4096;
@@ -57,6 +58,14 @@ pub struct FilePosition {
     pub row: u64,
     /// The number of data rows, as counted during verification.
     pub records: u64,
+    /// The ingest position before the file's first row, or 0 if unknown.
+    #[serde(default)]
+    pub started: i64,
+    /// The sum of the last row numbers of the earlier archive members.
+    #[serde(default)]
+    pub earlier_rows: u64,
+    #[serde(default)]
+    pub rank: Rank,
     pub stage: FileStage,
     /// Files that were read to their end in the same batch, before this one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -79,10 +88,27 @@ impl FilePosition {
             member: 0,
             row: 0,
             records: 0,
+            started: 0,
+            earlier_rows: 0,
+            rank: Rank::default(),
             stage: FileStage::Open,
             behind: Vec::new(),
             faults: Vec::new(),
         }
+    }
+
+    /// Moves to the row `number` of an archive `member`.
+    pub fn advance(&mut self, member: u32, number: u64) {
+        if member != self.member {
+            self.earlier_rows += self.row;
+        }
+        (self.member, self.row) = (member, number);
+    }
+
+    /// Returns the read order of the last processed row. It is the same whenever that row is read again.
+    pub fn read_order(&self) -> ReadOrder {
+        let position = if self.started == 0 { 0 } else { self.started.saturating_add_unsigned(self.earlier_rows + self.row) };
+        ReadOrder { position, rank: self.rank }
     }
 
     pub fn decode(position: &Position) -> Option<Self> {
@@ -138,8 +164,6 @@ pub struct FileHistory {
     pub object: String,
     /// Whether the object's mapping script reads file names.
     pub name_counts: bool,
-    /// The day, as `20170703`, from which the numbers in file names order the records.
-    pub counted_from: Option<String>,
     /// The objects that share this object's keys, including itself. Empty if it has no loads.
     pub loads: Vec<(String, LoadConfig)>,
 }
@@ -190,6 +214,7 @@ impl FileHistory {
             file: &state.file,
             records: state.records,
             repeats: state.turn,
+            position: state.started,
         });
         let files: Vec<FinishedFile<'_>> = files.collect();
         history::insert_files(&self.store, self.source(), &files).await

@@ -9,7 +9,13 @@ use super::damaged_keys::{Suspect, is_rounded, shape};
 use errors::Fault;
 use formats::jsonfile::{field, text_of};
 use mapping::{Mapped, Row, data::RowData};
-use model::{china::keyed_hash::KeyedHash, event::Op};
+use model::{
+    china::keyed_hash::KeyedHash,
+    event::{
+        Op,
+        version::{Provenance, Version},
+    },
+};
 
 /// The characters that replace one that was lost in transmission.
 const REPLACEMENT_CHARS: [char; 2] = ['?', char::REPLACEMENT_CHARACTER];
@@ -51,25 +57,32 @@ pub struct BatchKeys {
 
 pub(super) struct KeyState {
     pub(super) row: String,
-    pub(super) sequence: i64,
+    pub(super) version: Version,
+    /// The index of its row in the batch, and of the record among that row's outputs.
+    pub(super) output: (usize, usize),
     /// `None` if the source deleted the record.
     pub(super) tombstone: Option<Tombstone>,
 }
 
 impl BatchKeys {
-    /// Adds to this batch the record key and sequence (version number) of each upsert or delete in `outputs`, which were mapped
-    /// from `row`. A later full load uses them to find the records that have vanished. `key` names the source's key columns.
-    pub fn mapped(&mut self, hash: &KeyedHash, key: &[String], row: &Row, outputs: &[Mapped]) {
-        let (data, row) = (&row.data, id_of_data(hash, key, &row.data));
-        if !outputs.is_empty() {
+    /// Adds the key and version of each upsert or delete in `outputs`, which were mapped from the row at `index`. A later full
+    /// load uses them to find the records that have vanished. `key` names the source's key columns.
+    pub fn mapped<'a>(
+        &mut self,
+        hash: &KeyedHash,
+        key: &[String],
+        (index, row): (usize, &Row),
+        outputs: impl IntoIterator<Item = &'a (Mapped, Provenance)>,
+    ) {
+        let (data, row, mut outputs) = (&row.data, id_of_data(hash, key, &row.data), outputs.into_iter().peekable());
+        if outputs.peek().is_some() {
             self.check_key(hash, key, data, &row);
         }
-        for output in outputs.iter().filter(|output| output.op != Op::Event) {
-            let id = key_id(hash, output);
-            let gone = (output.op == Op::Upsert).then(|| tombstone_of(output));
-            let state = KeyState { row: row.clone(), sequence: output.sequence, tombstone: gone };
-            if self.states.get(&id).is_none_or(|previous| previous.sequence <= state.sequence) {
-                self.states.insert(id, state);
+        for (output, provenance) in outputs.filter(|(output, _)| output.op != Op::Event) {
+            let (id, version) = (key_id(hash, output), Version { source_time: output.sequence, provenance: *provenance });
+            if self.states.get(&id).is_none_or(|previous| previous.version.source_time <= output.sequence) {
+                let tombstone = (output.op == Op::Upsert).then(|| tombstone_of(output));
+                self.states.insert(id, KeyState { row: row.clone(), version, output: (index, output.index), tombstone });
             }
             self.oldest = Some(self.oldest.unwrap_or(i64::MAX).min(output.sequence));
             if self.newest.as_ref().is_none_or(|(newest, _)| *newest < output.sequence) && !is_far_ahead(output) {
@@ -135,14 +148,13 @@ impl BatchKeys {
 }
 
 /// Returns whether a record is versioned by its time, and that time is more than 366 days ahead. Such a time must not become
-/// the version of the record's full load. That load would delete the keys of later deltas, and no deleted key could ever
-/// return.
+/// the time of the record's full load, which would then delete the keys of later deltas.
 fn is_far_ahead(output: &Mapped) -> bool {
     output.sequence > super::horizon() && output.is_ordered_by_time()
 }
 
 /// Returns the id under which a record's key is stored for detecting deletions: a keyed hash of its dataset and key.
-pub fn key_id(hash: &KeyedHash, output: &Mapped) -> String {
+fn key_id(hash: &KeyedHash, output: &Mapped) -> String {
     hash.hex(&format!("load\n{}\n{}", output.dataset, output.key))
 }
 
@@ -223,7 +235,7 @@ fn id_of(hash: &KeyedHash, values: impl Iterator<Item = Option<Value>>) -> Strin
 
 /// Builds the deletion to publish if this record later vanishes from a full load: its key, its routing attributes and the
 /// record fields that contain the key.
-pub fn tombstone_of(output: &Mapped) -> Tombstone {
+fn tombstone_of(output: &Mapped) -> Tombstone {
     let contains_key = |value: &Value| value.as_str().is_some_and(|text| !output.key.is_empty() && text.contains(&output.key));
     let fields = output.record.as_object().into_iter().flatten().filter(|(_, value)| contains_key(value));
     let record: Map<String, Value> = fields.map(|(name, value)| (name.clone(), value.clone())).collect();
@@ -277,7 +289,7 @@ mod tests {
                 quality: Vec::new(),
                 index: 0,
             };
-            batch_keys.mapped(&hash, &[], &row, &[output]);
+            batch_keys.mapped(&hash, &[], (0, &row), &[(output, Provenance::default())]);
             batch_keys.newest.as_ref().map(|(sequence, _)| *sequence)
         };
         assert_eq!(newest_after("2017-07-01", None), Some(1_498_838_400_000));

@@ -1,13 +1,13 @@
 //! Full loads: a file with every row of a system, after which the rows that vanished are deleted.
 //!
-//! During ingestion, the keys of the records are stored in the same transaction as the position (`key_store`). When a full file
-//! has been read to its end, `finalize_load` compares: a key has vanished if it is older than the file and not in it. A few
-//! vanished keys become deletions. If there are many, or the file has unreadable rows, the load is held until an operator
+//! Each full load is a generation of its key set. During ingestion, `key_store` marks the keys that it lists, in the same
+//! transaction as the position. At its end, the adapter's `finalize_load` deletes the keys that it lacks and restores those that
+//! it lists with an older time. If many have vanished, or the file has unreadable rows, the load is held until an operator
 //! releases or drops it. A file that fails midway marks keys but deletes none.
 
 use serde::Deserialize;
 
-use crate::repository::loads::LoadState;
+use crate::{ReadOrder, repository::loads::LoadState};
 use errors::{Code, Fault};
 use formats::{
     glob,
@@ -19,8 +19,6 @@ mod batch_keys;
 mod damaged_keys;
 pub mod held_loads;
 pub mod key_store;
-mod late_files;
-pub mod reappeared;
 pub mod tombstone_outbox;
 
 /// A full load is held: too many rows vanished, or some could not be read.
@@ -34,7 +32,7 @@ const OPTIONS: [&str; 4] = ["load", "full", "keys", "max_drop"];
 
 /// Returns the latest plausible time of a record, in Unix milliseconds: 366 days from now. A file may be written for the coming
 /// month or year, but anything later is a typo or means "no end".
-pub fn horizon() -> i64 {
+fn horizon() -> i64 {
     clock::millis() + 366 * clock::DAY_MS
 }
 
@@ -48,6 +46,16 @@ pub fn has_options(object: &toml::Table) -> bool {
 /// option, or else its own name. Returns `None` if its load options are missing or invalid.
 pub fn keys_of(object: &str, options: &toml::Table) -> Option<String> {
     LoadConfig::take(object, &mut options.clone()).ok().flatten().map(|loads| loads.keys)
+}
+
+/// Returns whether any of the source objects, given by name and options, writes deltas into the key set `keys`.
+pub fn has_deltas<'a>(keys: &str, mut objects: impl Iterator<Item = (&'a str, &'a toml::Table)>) -> bool {
+    objects.any(|(object, options)| {
+        LoadConfig::take(object, &mut options.clone())
+            .ok()
+            .flatten()
+            .is_some_and(|loads| loads.keys == keys && loads.has_deltas())
+    })
 }
 
 /// Removes the options that configure full loads (`load`, `full`, `keys`, `max_drop`) from a source object's options, for
@@ -143,8 +151,7 @@ impl LoadConfig {
     /// Returns the delta load that the batches of a regular poll of a table or endpoint belong to. Such a poll reads only
     /// changes, so missing rows are not deleted.
     pub fn changes(&self) -> Load {
-        let (keys, max_drop, file) = (self.keys.clone(), self.max_drop, self.keys.clone());
-        Load { keys, max_drop, full: None, original_id: None, file, dated: None, ended: false, is_scan: false, has_gaps: false }
+        Load { role: LoadRole::Delta, ..self.of_file(&self.keys, "") }
     }
 
     /// Whether the file with this name is a full export that contains every row, as opposed to a delta.
@@ -161,19 +168,17 @@ impl LoadConfig {
         self.full != FullFiles::All
     }
 
-    /// Builds the description of the full load or delta that `file` belongs to. The load's id is the first 32 characters of
-    /// `digest`, and `day` is the date in the file name.
-    pub fn of_file(&self, file: &str, digest: &str, day: Option<String>) -> Load {
-        let id = &digest[..32.min(digest.len())];
+    /// Builds the description of the full load or delta that `file` belongs to. Its id is the first 32 characters of `digest`.
+    pub fn of_file(&self, file: &str, digest: &str) -> Load {
         Load {
             keys: self.keys.clone(),
             max_drop: self.max_drop,
-            full: self.is_full(file).then(|| id.to_owned()),
-            original_id: None,
+            id: digest[..32.min(digest.len())].to_owned(),
+            role: if self.is_full(file) { LoadRole::Full } else { LoadRole::Delta },
             file: file.to_owned(),
-            dated: day.map(|day| Dated { id: id.to_owned(), day }),
+            order: ReadOrder::default(),
+
             ended: false,
-            is_scan: false,
             has_gaps: false,
         }
     }
@@ -183,40 +188,52 @@ fn millionths(share: f64) -> Option<i64> {
     (0.0..=1.0).contains(&share).then_some((share * 1e6).round() as i64)
 }
 
+/// What the rows of a load say about its key set.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LoadRole {
+    /// A file with every row.
+    Full,
+    /// A read of a whole table or endpoint. Any key that it lacks is deleted, however new.
+    Scan,
+    /// Only changes.
+    Delta,
+    /// A file that is read again. It deletes nothing, because it no longer shows the current state.
+    Reread { is_full: bool },
+}
+
 /// The full load or delta that a batch belongs to.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Load {
     pub keys: String,
     pub max_drop: i64,
-    /// The id of a full load, or `None` for a delta.
-    pub full: Option<String>,
-    /// For a full file that is being reread, the id of its original load.
-    pub original_id: Option<String>,
+    /// The digest of the file or the id of the reread. Empty for a poll.
+    pub id: String,
+    pub role: LoadRole,
     pub file: String,
-    /// Set on the first read of a file with a day in its name.
-    pub dated: Option<Dated>,
+    /// The read order of the file, before its first row.
+    pub order: ReadOrder,
+
     /// Whether the batch has the last row of the file.
     pub ended: bool,
-    /// Whether this is a deletion scan of a whole source, and not a dated file. Any key that it lacks is deleted, however new.
-    pub is_scan: bool,
     /// Whether the source may have more rows than it returned, because paging was interrupted or the pages kept changing.
     pub has_gaps: bool,
 }
 
 impl Load {
+    /// Returns whether its rows come from a list of all rows.
+    pub fn is_snapshot(&self) -> bool {
+        matches!(self.role, LoadRole::Full | LoadRole::Scan | LoadRole::Reread { is_full: true })
+    }
+
     /// Returns `Ended` if this batch has the load's last row, and `Reading` otherwise.
     fn state(&self) -> LoadState {
         if self.ended { LoadState::Ended } else { LoadState::Reading }
     }
-}
 
-/// The data needed to detect that a file arrived after a later one.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Dated {
-    /// The id of its load if it is late.
-    pub id: String,
-    /// The day or month, as `20170701` or `201707`.
-    pub day: String,
+    /// Returns the date in the file name as `20170701` or `201707`, or an empty string.
+    pub(crate) fn day(&self) -> String {
+        self.order.rank.date().map(|date| if date % 100 == 0 { date / 100 } else { date }.to_string()).unwrap_or_default()
+    }
 }
 
 #[cfg(test)]
@@ -230,7 +247,7 @@ mod tests {
     #[test]
     fn options_select_which_files_are_full() {
         assert_eq!(take("format = 'csv'").unwrap(), None);
-        let full = |text: &str, file: &str| take(text).unwrap().unwrap().of_file(file, "d", None).full.is_some();
+        let full = |text: &str, file: &str| take(text).unwrap().unwrap().of_file(file, "d").is_snapshot();
         assert!(full("load = 'full'", "x") && !full("load = 'delta'", "x"));
         assert!(full("full = 'GL_full*.csv'", "gl_full_1.csv") && !full("full = 'GL_full*.csv'", "gl_delta_1.csv"));
         let loads = take("load = 'full'\nmax_drop = 0.2\nkeys = 'K'").unwrap().unwrap();

@@ -7,7 +7,7 @@ use db::{Arg, Error, Row, Store, Tx};
 use model::clock;
 
 /// The `file_seen` columns from which a [`FileRecord`] is built.
-const COLUMNS: &str = "file, digest, at, records, turns, repeated";
+const COLUMNS: &str = "file, digest, at, records, turns, repeated, position";
 
 /// Identifies a source object: one table, endpoint or file pattern of a source system.
 #[derive(Debug, Clone, Copy)]
@@ -32,11 +32,21 @@ pub struct FileRecord {
     pub repeats: u32,
     /// The name under which the content last arrived unchanged, or empty.
     pub repeated: String,
+    /// The ingest position before its first row.
+    pub position: i64,
 }
 
 fn file_record(row: &Row) -> FileRecord {
     let repeats = u32::try_from(row.int(4)).unwrap_or(u32::MAX);
-    FileRecord { file: row.text(0), digest: row.text(1), at: row.int(2), records: row.int(3), repeats, repeated: row.text(5) }
+    FileRecord {
+        file: row.text(0),
+        digest: row.text(1),
+        at: row.int(2),
+        records: row.int(3),
+        repeats,
+        repeated: row.text(5),
+        position: row.int(6),
+    }
 }
 
 /// Returns the file name under which the content with this digest was last read, or `None` if it was never read.
@@ -77,19 +87,22 @@ pub(crate) struct FinishedFile<'a> {
     pub records: u64,
     /// How many times the content has been read again after other content.
     pub repeats: u32,
+    /// The ingest position before its first row.
+    pub position: i64,
 }
 
 /// Stores that these files were read to their end. Their digests must be distinct. Each gets a later timestamp than the last
 /// file of the same name.
 pub(crate) async fn insert_files(store: &Store, source: SourceObject<'_>, files: &[FinishedFile<'_>]) -> Result<(), Error> {
-    let sql = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats, turns) \
+    let sql = "INSERT INTO file_seen (system, object, digest, file, records, at, repeats, turns, position) \
                    SELECT $2, $3, value ->> 'digest', value ->> 'file', CAST(value ->> 'records' AS BIGINT), \
                       (SELECT CASE WHEN MAX(s.at) >= $4 THEN MAX(s.at) + 1 ELSE $4 END FROM file_seen s \
                        WHERE s.system = $2 AND s.object = $3 AND s.file = value ->> 'file'), 0, \
-                      CAST(value ->> 'turn' AS BIGINT) FROM {rows} WHERE true \
-                   ON CONFLICT (system, object, digest) DO UPDATE SET file = excluded.file, at = excluded.at, turns = excluded.turns \
+                      CAST(value ->> 'turn' AS BIGINT), CAST(value ->> 'position' AS BIGINT) FROM {rows} WHERE true \
+                   ON CONFLICT (system, object, digest) DO UPDATE SET file = excluded.file, at = excluded.at, turns = excluded.turns, \
+                   position = excluded.position \
                    WHERE excluded.turns > file_seen.turns";
-    let row = |file: &FinishedFile<'_>| json!({ "digest": file.digest, "file": file.file, "records": file.records, "turn": file.repeats });
+    let row = |file: &FinishedFile<'_>| json!({ "digest": file.digest, "file": file.file, "records": file.records, "turn": file.repeats, "position": file.position });
     let rows = Value::Array(files.iter().map(row).collect());
     let args = [(&rows).into(), source.system.into(), source.object.into(), clock::millis().into()];
     store.write(sql, &args).await.map(drop)
@@ -121,22 +134,6 @@ pub(crate) async fn file_reads(store: &Store, source: SourceObject<'_>) -> Resul
     let sql = "SELECT file, digest, at FROM file_seen WHERE system = $1 AND object = $2 ORDER BY at";
     let rows = store.read(sql, &[source.system.into(), source.object.into()]).await?;
     Ok(rows.iter().map(|row| FileRead { file: row.text(0), digest: row.text(1), at: row.int(2) }).collect())
-}
-
-/// When any object of a system read one file.
-pub(crate) struct SystemFileRead {
-    pub object: String,
-    pub file: String,
-    /// In Unix milliseconds.
-    pub at: i64,
-}
-
-/// Returns the source object, name and read time of every file read for a source system, unordered. History entries without a
-/// file name are only markers, and are left out.
-pub(crate) async fn system_file_reads(store: &Store, system: &str) -> Result<Vec<SystemFileRead>, Error> {
-    let sql = "SELECT object, file, at FROM file_seen WHERE system = $1 AND file <> ''";
-    let rows = store.read(sql, &[system.into()]).await?;
-    Ok(rows.iter().map(|row| SystemFileRead { object: row.text(0), file: row.text(1), at: row.int(2) }).collect())
 }
 
 /// A file that was fetched from an SFTP server, as the server listed it.

@@ -1,28 +1,51 @@
 //! Full loads (`full_load`), their keys (`load_key`), their damaged keys (`load_unmatched`) and the outbox of their deletions
 //! (`load_gone`).
-//!
-//! A deletion scan has the sequence `i64::MAX`, and a load without a time has `i64::MIN`. The column `behind` is 0 except for a
-//! late file, where it holds the sequence of the later file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
-use serde_json::{Value, json};
 
+use crate::{ReadOrder, load::Load};
 use db::{Arg, Error, Row, Rows, Slices, Store, Tx};
-use model::{clock, event::Occurrence};
+use model::{
+    clock,
+    event::{
+        Occurrence,
+        version::{Cause, Provenance, Rank, Version},
+    },
+};
 
-/// A sequence that nothing is older than. `i64::MIN` itself means a load without a time.
-const NEVER: i64 = i64::MIN + 1;
+/// Selects the other files of the same time or day that have no record older than this load, except earlier uploads under its
+/// name. The arguments are the system and the load's keys, id and sequence.
+const OTHER_PARTS: &str = "SELECT part.id FROM full_load part JOIN full_load this ON this.system = $1 AND this.keys = $2 AND this.id = $3 \
+                           WHERE part.system = $1 AND part.keys = $2 AND part.id <> $3 AND part.kind = 'file' AND this.kind <> 'scan' \
+                           AND part.file <> this.file AND part.oldest >= $4 AND (part.sequence = $4 OR part.day <> '' AND part.day = this.day)";
 
-/// Selects the other loads of the same time or day that have no record older than this load. Deletion scans, which all have the
-/// maximum sequence, are excluded. The arguments are the system and the load's keys, id and sequence.
-const OTHER_PARTS: &str = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 AND id <> $3 AND oldest >= $4 \
-     AND sequence < 9223372036854775807 \
-     AND (sequence = $4 OR day <> '' AND day IN (SELECT day FROM full_load WHERE system = $1 AND id = $3))";
-
+/// The bits of a file rank that hold its number within a day.
+const NUMBER_MASK: i64 = (1 << 18) - 1;
 /// The condition for a released load that has not deleted anything yet.
 const RELEASED_LOAD: &str = "system = $1 AND object = $2 AND id = $3 AND state = 'deleting' AND deleted = 0";
+
+/// What a row of `full_load` stands for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LoadKind {
+    /// A full file.
+    File,
+    /// A read of a whole table or endpoint.
+    Scan,
+    /// A file that arrived after a full file of a later day. It has that file's time, order and limit.
+    Late,
+}
+
+impl LoadKind {
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::File => "file",
+            Self::Scan => "scan",
+            Self::Late => "late",
+        }
+    }
+}
 
 /// The states to which callers move a load.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -81,7 +104,7 @@ impl LoadId<'_> {
 pub struct ComparedLoad<'a> {
     pub keys: KeySet<'a>,
     pub id: &'a str,
-    /// Only older keys can vanish.
+    /// The sequence of its newest record.
     pub sequence: i64,
     /// For a late file, only keys that it introduced, and that no full file has contained since, can vanish.
     pub is_late: bool,
@@ -170,94 +193,111 @@ pub(crate) async fn resolve_held(tx: &mut Tx, load: LoadId<'_>, state: LoadState
 
 // Reading a load.
 
-/// Returns the stored sequence (record version number) of each record key in `ids`, except for keys that the load `load_id`
-/// introduced.
-pub(crate) async fn key_sequences(
-    store: &Store,
-    keys: KeySet<'_>,
-    ids: &[String],
-    load_id: &str,
-) -> Result<BTreeMap<String, i64>, Error> {
-    let sql = "SELECT k.id, k.sequence FROM {rows} CROSS JOIN load_key k \
-               WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0 AND k.first_load <> $4";
-    let found = store.read(sql, &[Arg::rows(ids), keys.system.into(), keys.name.into(), load_id.into()]).await?;
-    Ok(found.iter().map(|row| (row.text(0), row.int(1))).collect())
-}
-
 /// A key that exists at its source.
 pub(crate) struct PresentKey<'a> {
     pub id: &'a str,
     pub row_id: &'a str,
-    pub sequence: i64,
+    pub version: Version,
     /// The encrypted content of its future deletion.
     pub tombstone: String,
 }
 
-/// Inserts or updates record keys, and marks them as present in the full load `load_id`. An empty `load_id` keeps the existing
-/// mark. A key's stored sequence (version number) and tombstone (prepared deletion event) are not replaced by older ones. New
-/// keys are recorded as introduced by the load `first_load`.
+/// Inserts or updates record keys, and marks them as listed by the full load `load_id` unless that is empty. A key keeps its
+/// highest sequence and its latest read order. New keys are recorded as introduced by the load `first_load`.
+///
+/// Returns the ids of the keys that the full load has so far listed only with a lower sequence than before.
 pub(crate) async fn upsert_keys(
     tx: &mut Tx,
     keys: KeySet<'_>,
     present: &[PresentKey<'_>],
     load_id: &str,
     first_load: &str,
-) -> Result<(), Error> {
-    let sql = "INSERT INTO load_key (system, keys, id, row_id, load_id, first_load, sequence, sealed) \
-             SELECT $2, $3, value ->> 0, value ->> 1, $4, $5, CAST(value ->> 2 AS BIGINT), value ->> 3 FROM {rows} WHERE true \
-             ON CONFLICT (system, keys, id) DO UPDATE SET \
-             load_id = CASE WHEN excluded.load_id = '' THEN load_key.load_id ELSE excluded.load_id END, row_id = excluded.row_id, \
-             sealed = CASE WHEN excluded.sequence >= load_key.sequence THEN excluded.sealed ELSE load_key.sealed END, \
-             sequence = CASE WHEN excluded.sequence >= load_key.sequence THEN excluded.sequence ELSE load_key.sequence END";
-    let rows = Arg::rows(present.iter().map(|key| (key.id, key.row_id, key.sequence, &key.tombstone)));
-    tx.execute(sql, &[rows, keys.system.into(), keys.name.into(), load_id.into(), first_load.into()]).await.map(drop)
+) -> Result<Vec<String>, Error> {
+    if present.is_empty() {
+        return Ok(Vec::new());
+    }
+    let has_newer_row = "load_key.load_id = excluded.load_id AND load_key.listed > excluded.sequence";
+    let returning = if load_id.is_empty() { "" } else { "RETURNING CASE WHEN listed < sequence THEN id END" };
+    let sql = format!(
+        "INSERT INTO load_key (system, keys, id, row_id, load_id, first_load, sequence, listed, sealed, position, file_rank, cause) \
+         SELECT $2, $3, value ->> 0, value ->> 1, $4, $5, CAST(value ->> 2 AS BIGINT), CAST(value ->> 2 AS BIGINT), value ->> 3, \
+         CAST(value ->> 4 AS BIGINT), CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT) FROM {{rows}} WHERE true \
+         ON CONFLICT (system, keys, id) DO UPDATE SET row_id = excluded.row_id, cause = excluded.cause, \
+         load_id = CASE WHEN excluded.load_id = '' THEN load_key.load_id ELSE excluded.load_id END, \
+         sealed = CASE WHEN excluded.sequence >= load_key.sequence THEN excluded.sealed ELSE load_key.sealed END, \
+         sequence = CASE WHEN excluded.sequence >= load_key.sequence THEN excluded.sequence ELSE load_key.sequence END, \
+         listed = CASE WHEN excluded.load_id = '' OR {has_newer_row} THEN load_key.listed ELSE excluded.sequence END, \
+         reverted = CASE WHEN {has_newer_row} THEN load_key.reverted ELSE '' END, \
+         position = CASE WHEN excluded.position > load_key.position THEN excluded.position ELSE load_key.position END, \
+         file_rank = CASE WHEN excluded.file_rank < {first_dated} OR excluded.file_rank > load_key.file_rank \
+         THEN excluded.file_rank ELSE load_key.file_rank END {returning}",
+        first_dated = Rank::FIRST_DATED.0
+    );
+    let rows = Arg::rows(present.iter().map(|PresentKey { id, row_id, version, tombstone }| {
+        let Provenance { position, rank, cause, .. } = version.provenance;
+        (id, row_id, version.source_time, tombstone, (position, rank.0, cause as i64))
+    }));
+    let rows = tx.read(&sql, &[rows, keys.system.into(), keys.name.into(), load_id.into(), first_load.into()]).await?;
+    Ok(rows.iter().filter_map(|row| row.optional_text(0)).collect())
 }
 
-/// Removes the record keys that the source has deleted. `deleted` pairs each key id with the sequence (version number) of its
-/// deletion. A key with a newer stored version stays.
-pub(crate) async fn delete_keys(tx: &mut Tx, keys: KeySet<'_>, deleted: &[(&str, i64)]) -> Result<(), Error> {
+/// Stores `(key id, sequence, encrypted event)` for each key whose newest row in the current full load has that sequence.
+pub(crate) async fn save_reverted(tx: &mut Tx, keys: KeySet<'_>, reverted: Rows) -> Result<(), Error> {
+    let sql = "UPDATE load_key SET reverted = value ->> 2 FROM {rows} \
+               WHERE system = $2 AND keys = $3 AND load_key.id = value ->> 0 AND listed = CAST(value ->> 1 AS BIGINT)";
+    if reverted.is_empty() {
+        Ok(())
+    } else {
+        tx.execute(sql, &[reverted.into(), keys.system.into(), keys.name.into()]).await.map(drop)
+    }
+}
+
+/// Removes the record keys that the source has deleted. `deleted` pairs each key id with the version of its deletion. A key
+/// stays if it has a higher sequence, or is in a file with a later name.
+pub(crate) async fn delete_keys(tx: &mut Tx, keys: KeySet<'_>, deleted: Vec<(&str, Version)>) -> Result<(), Error> {
+    if deleted.is_empty() {
+        return Ok(());
+    }
     let sql = "DELETE FROM load_key WHERE system = $2 AND keys = $3 AND id IN (SELECT k.id FROM {rows} CROSS JOIN load_key k \
-             WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0 AND CAST(value ->> 1 AS BIGINT) >= k.sequence)";
-    tx.execute(sql, &[Arg::rows(deleted), keys.system.into(), keys.name.into()]).await.map(drop)
+               WHERE k.system = $2 AND k.keys = $3 AND k.id = value ->> 0 AND CAST(value ->> 1 AS BIGINT) >= k.sequence \
+               AND (value ->> 2 IS NULL OR CAST(value ->> 2 AS BIGINT) >= k.file_rank))";
+    let rows = deleted
+        .iter()
+        .map(|(id, Version { source_time, provenance })| (id, source_time, provenance.rank.date().map(|_| provenance.rank.0)));
+    tx.execute(sql, &[Arg::rows(rows), keys.system.into(), keys.name.into()]).await.map(drop)
 }
 
-/// Marks the stored record keys with these row ids as contained in the full load `load_id`, so that it does not delete their
-/// records.
+/// Marks the stored record keys with these row ids as listed by the full load `load_id`, so that it leaves their records
+/// unchanged.
 pub(crate) async fn mark_rows(tx: &mut Tx, keys: KeySet<'_>, row_ids: &[String], load_id: &str) -> Result<(), Error> {
-    let sql = "UPDATE load_key SET load_id = $4 WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows})";
+    if row_ids.is_empty() {
+        return Ok(());
+    }
+    let sql = "UPDATE load_key SET load_id = $4, listed = sequence, reverted = '' \
+               WHERE system = $2 AND keys = $3 AND row_id IN (SELECT value ->> 0 FROM {rows})";
     tx.execute(sql, &[Arg::rows(row_ids), keys.system.into(), keys.name.into(), load_id.into()]).await.map(drop)
 }
 
 /// Returns the id of the key set's latest full load that has been read but has not finished its deletions. Files that arrived
 /// after a full file of a later day do not count.
 pub(crate) async fn latest_pending(tx: &mut Tx, keys: KeySet<'_>) -> Result<Option<String>, Error> {
-    let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 AND state IN ('ended', 'held', 'deleting') AND behind = 0 \
-                       ORDER BY at DESC LIMIT 1";
+    let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 AND state IN ('ended', 'held', 'deleting') \
+               AND kind <> 'late' ORDER BY at DESC LIMIT 1";
     Ok(tx.read(sql, &[keys.system.into(), keys.name.into()]).await?.first().map(|row| row.text(0)))
-}
-
-/// Returns the id of the key set's most recently updated load that may still delete records, or `None`. Only two kinds are
-/// considered: unfinished deletion scans (reads of all the source's keys), and the full load `load_id` if it is read but has
-/// not finished deleting.
-pub(crate) async fn pending_scan_or(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<Option<String>, Error> {
-    let sql = "SELECT id FROM full_load WHERE system = $1 AND keys = $2 \
-             AND (state = 'reading' AND sequence = $3 OR state IN ('ended', 'held', 'deleting') AND behind = 0 AND (sequence = $3 OR id = $4)) \
-             ORDER BY at DESC LIMIT 1";
-    let rows = tx.read(sql, &[keys.system.into(), keys.name.into(), i64::MAX.into(), load_id.into()]).await?;
-    Ok(rows.first().map(|row| row.text(0)))
 }
 
 /// What one batch adds to its load.
 pub(crate) struct LoadProgress<'a> {
     pub load: LoadId<'a>,
+    pub kind: LoadKind,
     pub keys: &'a str,
     pub file: &'a str,
+    pub order: ReadOrder,
     /// The day in the file name, or empty.
     pub day: &'a str,
     pub state: LoadState,
-    /// The sequence and the time of the newest record.
-    pub sequence: i64,
-    pub occurred_at: String,
+    /// The sequence and the time of the newest record, or the time of a scan.
+    pub newest: Option<(i64, String)>,
     /// The sequence of the oldest record.
     pub oldest: i64,
     pub unread: i64,
@@ -268,28 +308,36 @@ pub(crate) struct LoadProgress<'a> {
 
 /// Creates a full load, or adds one batch's counts and times to it. Does nothing once the load has left the `reading` state.
 pub(crate) async fn save_progress(tx: &mut Tx, progress: LoadProgress<'_>) -> Result<(), Error> {
-    let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, day, refused, oldest) \
-             VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, 0, $11, '', $12, $13, $14) \
-             ON CONFLICT (system, object, id) DO UPDATE SET state = excluded.state, unread = full_load.unread + excluded.unread, at = excluded.at, \
-             refused = full_load.refused + excluded.refused, \
-             oldest = CASE WHEN excluded.oldest < full_load.oldest THEN excluded.oldest ELSE full_load.oldest END, \
-             occurred_at = CASE WHEN excluded.sequence > full_load.sequence THEN excluded.occurred_at ELSE full_load.occurred_at END, \
-             sequence = CASE WHEN excluded.sequence > full_load.sequence THEN excluded.sequence ELSE full_load.sequence END \
-             WHERE full_load.state = 'reading'";
+    let is_newer = "excluded.occurred_at <> '' AND (full_load.occurred_at = '' OR excluded.sequence > full_load.sequence)";
+    let sql = format!(
+        "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
+         deleted, at, note, day, refused, oldest, kind, position, file_rank) \
+         VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, 0, 0, 0, $11, '', $12, $13, $14, $15, $16, $17) \
+         ON CONFLICT (system, object, id) DO UPDATE SET state = excluded.state, unread = full_load.unread + excluded.unread, \
+         at = excluded.at, refused = full_load.refused + excluded.refused, \
+         oldest = CASE WHEN excluded.oldest < full_load.oldest THEN excluded.oldest ELSE full_load.oldest END, \
+         occurred_at = CASE WHEN {is_newer} THEN excluded.occurred_at ELSE full_load.occurred_at END, \
+         sequence = CASE WHEN {is_newer} THEN excluded.sequence ELSE full_load.sequence END \
+         WHERE full_load.state = 'reading'"
+    );
+    let (sequence, occurred_at) = progress.newest.unwrap_or_default();
     let args = progress.load.args_with([
         progress.keys.into(),
         progress.file.into(),
         progress.state.as_str().into(),
-        progress.sequence.into(),
-        progress.occurred_at.into(),
+        sequence.into(),
+        occurred_at.into(),
         progress.unread.into(),
         progress.max_drop.into(),
         clock::millis().into(),
         progress.day.into(),
         progress.rejected.into(),
         progress.oldest.into(),
+        progress.kind.as_str().into(),
+        progress.order.position.into(),
+        progress.order.rank.0.into(),
     ]);
-    tx.execute(sql, &args).await.map(drop)
+    tx.execute(&sql, &args).await.map(drop)
 }
 
 /// Marks as superseded the key set's full loads that are read but have not finished their deletions, except `load_id`. They
@@ -297,7 +345,7 @@ pub(crate) async fn save_progress(tx: &mut Tx, progress: LoadProgress<'_>) -> Re
 /// compared with the stored keys.
 pub(crate) async fn supersede_pending(tx: &mut Tx, keys: KeySet<'_>, load_id: &str) -> Result<(), Error> {
     let sql = "UPDATE full_load SET state = 'superseded' \
-                     WHERE system = $1 AND keys = $2 AND id <> $3 AND (state IN ('held', 'deleting') OR state = 'ended' AND behind = 0)";
+                     WHERE system = $1 AND keys = $2 AND id <> $3 AND (state IN ('held', 'deleting') OR state = 'ended' AND kind <> 'late')";
     tx.execute(sql, &[keys.system.into(), keys.name.into(), load_id.into()]).await.map(drop)
 }
 
@@ -335,82 +383,32 @@ pub(crate) async fn add_unmatched(
     Ok(tx.read(sql, &args).await?.iter().map(|row| UnmatchedCount { found: row.int(0), accepted: row.int(1) }).collect())
 }
 
-/// A file that may have arrived after a full file of a later day.
-pub(crate) struct DatedFile<'a> {
-    pub load: LoadId<'a>,
-    pub keys: &'a str,
-    pub file: &'a str,
-    /// The day or month in its name.
-    pub day: &'a str,
-    /// Only a load with a higher sequence counts as later.
-    pub sequence: i64,
-}
-
-/// Registers `file` as a late load if a full load of a later day has already been compared with the stored keys: its deletions
-/// await approval, are running or are done. Otherwise does nothing.
+/// Registers a file as a late load if a later full file has already been compared with the stored keys. That is one of a later
+/// day, or one with a higher number whose rows have their own times, so that it is no part of the same export.
 ///
-/// The late load copies that load's time and `max_drop` deletion limit, and counts that load's unreadable and rejected rows as
-/// its own unreadable rows.
-pub(crate) async fn begin_late_load(tx: &mut Tx, file: &DatedFile<'_>) -> Result<(), Error> {
-    // A held load deletes these keys itself when it is released, and a load with rejected rows may have contained them.
-    // `sequence` stays `NEVER`, so that no statement takes this load for a later file or for a part of one.
-    let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, deleted, at, note, behind) \
-             SELECT $1, $2, $3, b.keys, $5, 'reading', $6, b.occurred_at, b.unread + b.refused, b.max_drop, 0, 0, 0, $7, '', \
-             CASE WHEN b.state = 'done' AND b.sequence <> 0 AND b.oldest = b.sequence THEN b.sequence ELSE $6 END FROM full_load b \
-             WHERE b.system = $1 AND b.keys = $4 AND b.day > $8 AND b.sequence > $9 AND b.state IN ('held', 'deleting', 'done') \
-             ORDER BY b.day DESC, b.at DESC LIMIT 1 ON CONFLICT (system, object, id) DO NOTHING";
+/// The late load copies that load's time, order and limit, and counts its rejected rows as unreadable, because they may have
+/// held the keys.
+pub(crate) async fn begin_late_load(tx: &mut Tx, id: LoadId<'_>, load: &Load) -> Result<(), Error> {
+    // A load that has not finished deletes these keys itself.
+    let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
+               deleted, at, note, kind, position, file_rank, oldest) \
+               SELECT $1, $2, $3, b.keys, $5, CASE WHEN b.state = 'done' THEN 'reading' ELSE 'superseded' END, b.sequence, \
+               b.occurred_at, b.unread + b.refused, b.max_drop, 0, 0, 0, $6, '', 'late', b.position, b.file_rank, b.oldest \
+               FROM full_load b WHERE b.system = $1 AND b.keys = $4 AND b.kind = 'file' AND b.state IN ('held', 'deleting', 'done') \
+               AND (b.day > $7 OR b.file_rank > $8 AND b.file_rank <= $9 AND b.oldest < b.sequence) \
+               ORDER BY b.day DESC, b.at DESC LIMIT 1 ON CONFLICT (system, object, id) DO NOTHING";
     // Append 99, so that no day of a month sorts after that month.
-    let day = format!("{}99", file.day);
-    let args = file.load.args_with([
-        file.keys.into(),
-        file.file.into(),
-        NEVER.into(),
-        clock::millis().into(),
-        day.into(),
-        file.sequence.into(),
-    ]);
+    let (day, rank) = (format!("{}99", load.day()), load.order.rank);
+    let (keys, file) = (load.keys.as_str().into(), load.file.as_str().into());
+    let args = id.args_with([keys, file, clock::millis().into(), day.into(), rank.0.into(), (rank.0 | NUMBER_MASK).into()]);
     tx.execute(sql, &args).await.map(drop)
 }
 
-/// Returns whether a load exists and either arrived after a full file of a later day or was superseded by another load.
-pub(crate) async fn is_late(tx: &mut Tx, load: LoadId<'_>) -> Result<bool, Error> {
-    let sql = "SELECT id FROM full_load WHERE system = $1 AND object = $2 AND id = $3 AND (behind <> 0 OR state = 'superseded')";
-    Ok(!tx.read(sql, &load.args_with([])).await?.is_empty())
-}
-
-/// Sets the `state` of a late load (a file that arrived after a full file of a later day) while it is being read. Also cancels
-/// all its deletions, unless the later file's sequence (version number) is above `newest`, the sequence of this batch's newest
-/// record.
-pub(crate) async fn save_late_progress(tx: &mut Tx, load: LoadId<'_>, state: LoadState, newest: i64) -> Result<(), Error> {
-    let sql = "UPDATE full_load SET state = $4, behind = CASE WHEN behind > $5 THEN behind ELSE $6 END \
-                       WHERE system = $1 AND object = $2 AND id = $3 AND state = 'reading'";
-    tx.execute(sql, &load.args_with([state.as_str().into(), newest.into(), NEVER.into()])).await.map(drop)
-}
-
-/// Another full load of the same key set.
-pub(crate) struct OtherLoad {
-    pub sequence: i64,
-    /// The day in its file name, or empty.
-    pub day: String,
-    pub deleted: i64,
-    pub file: String,
-}
-
-/// Returns the key set's full loads, except `load_id`, that have deleted records or whose file name is dated `day` or later. An
-/// empty `day` selects only the loads that have deleted records.
-pub(crate) async fn deleting_or_later(
-    store: &Store,
-    keys: KeySet<'_>,
-    load_id: &str,
-    day: &str,
-) -> Result<Vec<OtherLoad>, Error> {
-    let sql = "SELECT sequence, day, deleted, file FROM full_load \
-               WHERE system = $1 AND keys = $2 AND id <> $3 AND (deleted > 0 OR $4 <> '' AND day >= $4)";
-    let rows = store.read(sql, &[keys.system.into(), keys.name.into(), load_id.into(), day.into()]).await?;
-    Ok(rows
-        .iter()
-        .map(|row| OtherLoad { sequence: row.int(0), day: row.text(1), deleted: row.int(2), file: row.text(3) })
-        .collect())
+/// Returns whether the load is late or superseded. If it is late and still being read, also sets its `state`.
+pub(crate) async fn advance_late_load(tx: &mut Tx, load: LoadId<'_>, state: LoadState) -> Result<bool, Error> {
+    let sql = "UPDATE full_load SET state = CASE WHEN state = 'reading' THEN $4 ELSE state END \
+               WHERE system = $1 AND object = $2 AND id = $3 AND (kind = 'late' OR state = 'superseded')";
+    Ok(tx.execute(sql, &load.args_with([state.as_str().into()])).await? > 0)
 }
 
 /// Returns whether the key set has any record key that is not marked as contained in the full load `load_id`.
@@ -444,49 +442,51 @@ async fn any_slice_counts(store: &Store, sql: &str, keys: KeySet<'_>, load_id: &
 #[derive(Debug, Clone)]
 pub struct EndedLoad {
     pub id: String,
+    pub kind: LoadKind,
     pub keys: String,
     pub file: String,
     /// [`LoadState::Ended`] or [`LoadState::Deleting`].
     pub state: LoadState,
-    pub sequence: i64,
-    pub occurred_at: String,
-    /// The day in its file name, if any.
-    pub day: String,
+    pub order: ReadOrder,
+    /// The sequence and the time of its newest record, or the time of a scan. `None` if no row gave it a time.
+    pub newest: Option<(i64, String)>,
+    /// Whether all its records have one time, which is then the time of the file.
+    pub has_one_time: bool,
+
     pub unread: i64,
     pub max_drop: i64,
     /// Whether it has a record, or a rejected row with a key.
     pub has_rows: bool,
-    /// Whether its file arrived after a full file of a later day. The time, limit and unread rows are then those of that later
-    /// file.
-    pub is_late: bool,
 }
 
 impl EndedLoad {
     /// Returns the parameters for comparing this load of `system` with the known keys.
     pub fn compared<'a>(&'a self, system: &'a str) -> ComparedLoad<'a> {
-        ComparedLoad { keys: KeySet { system, name: &self.keys }, id: &self.id, sequence: self.sequence, is_late: self.is_late }
+        let sequence = self.newest.as_ref().map_or(self.order.position / 1_000_000, |(sequence, _)| *sequence);
+        ComparedLoad { keys: KeySet { system, name: &self.keys }, id: &self.id, sequence, is_late: self.kind == LoadKind::Late }
     }
 }
 
 /// Returns the full loads of a source object (table or file pattern) that were read to their end and await comparison with the
 /// known keys, or have approved deletions to make. Oldest first.
 pub async fn ended(store: &Store, system: &str, object: &str) -> Result<Vec<EndedLoad>, Error> {
-    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, behind, day, refused, oldest \
-               FROM full_load WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY sequence, id";
+    let sql = "SELECT id, keys, file, state, sequence, occurred_at, unread, max_drop, kind, file_rank, refused, oldest, position \
+               FROM full_load WHERE system = $1 AND object = $2 AND state IN ('ended', 'deleting') ORDER BY position, id";
     let rows = store.read(sql, &[system.into(), object.into()]).await?;
     let load = |row: &Row| EndedLoad {
         id: row.text(0),
+        kind: [LoadKind::Scan, LoadKind::Late].into_iter().find(|kind| kind.as_str() == row.str(8)).unwrap_or(LoadKind::File),
         keys: row.text(1),
         file: row.text(2),
         state: if row.str(3) == LoadState::Ended.as_str() { LoadState::Ended } else { LoadState::Deleting },
-        sequence: if row.int(8) == 0 { row.int(4) } else { row.int(8) },
-        occurred_at: row.text(5),
-        day: row.text(9),
+        order: ReadOrder { position: row.int(12), rank: Rank(row.int(9)) },
+        newest: (!row.str(5).is_empty()).then(|| (row.int(4), row.text(5))),
+        has_one_time: row.int(11) == row.int(4),
+
         unread: row.int(6),
         max_drop: row.int(7),
         // In a load of format 1, `oldest` is 0.
         has_rows: row.int(10) > 0 || !matches!(row.int(11), 0 | i64::MAX),
-        is_late: row.int(8) != 0,
     };
     Ok(rows.iter().map(load).collect())
 }
@@ -519,92 +519,27 @@ pub async fn parts_with_unread_rows(store: &Store, load: ComparedLoad<'_>) -> Re
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Returns the highest sequence (record version number) in the key set, or 0 if the set is empty.
-pub async fn newest_sequence(store: &Store, keys: KeySet<'_>) -> Result<i64, Error> {
-    let sql = "SELECT MAX(id), MAX(sequence) \
-               FROM (SELECT id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
-    let args: [Arg; 2] = [keys.system.into(), keys.name.into()];
-    let (mut slices, mut newest) = (Slices::new(store, sql, &args), None);
-    while let Some(row) = slices.read().await? {
-        newest = newest.max(Some(row.int(1)));
-    }
-    Ok(newest.unwrap_or_default())
-}
-
-/// The keys whose sequence is beyond a limit.
-pub struct KeysBeyond {
-    pub count: i64,
-    /// The encrypted tombstone of one of them.
-    pub sample: String,
-}
-
-/// Counts the record keys whose sequence (version number) is above `horizon`, and samples one encrypted tombstone. Returns
-/// `None` if there are none.
-pub async fn keys_beyond(store: &Store, keys: KeySet<'_>, horizon: i64) -> Result<Option<KeysBeyond>, Error> {
-    let sql = "SELECT MAX(id), COUNT(CASE WHEN sequence > $3 THEN 1 END), MIN(CASE WHEN sequence > $3 THEN sealed END) \
-               FROM (SELECT id, sequence, sealed FROM load_key WHERE system = $1 AND keys = $2 AND id > $4 ORDER BY id LIMIT $5) AS slice";
-    let args: [Arg; 3] = [keys.system.into(), keys.name.into(), horizon.into()];
-    let (mut slices, mut count, mut sample) = (Slices::new(store, sql, &args), 0_i64, None);
-    while let Some(row) = slices.read().await? {
-        count += row.int(1);
-        sample = sample.or_else(|| row.optional_text(2));
-    }
-    Ok(sample.map(|sample| KeysBeyond { count, sample }))
-}
-
 /// The result of comparing a load with the known keys.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct KeyCounts {
     /// The keys known before the load.
     pub known: i64,
-    /// The keys that are older than the load and in none of its parts.
+    /// The keys that the load deletes.
     pub vanished: i64,
 }
 
-/// Counts the record keys that were stored before a full load, and how many of them are missing from it. The `i64` counts those
-/// missing keys that only ever appeared in a late file (one that arrived after a full file of a later day).
-pub async fn count_keys(store: &Store, load: ComparedLoad<'_>) -> Result<(KeyCounts, i64), Error> {
-    let vanished = format!(
-        "(first_load <> $3 OR first_load = $5) AND load_id <> $3 AND sequence < $4 AND load_id NOT IN ({OTHER_PARTS}) \
-         AND ($5 = '' OR (first_load = $5 AND load_id = ''))"
-    );
-    let sql = format!(
-        "SELECT MAX(id), COUNT(CASE WHEN first_load <> $3 OR first_load = $5 THEN 1 END), COUNT(CASE WHEN {vanished} THEN 1 END), \
-         COUNT(CASE WHEN load_id = '' AND first_load <> '' AND {vanished} THEN 1 END) \
-         FROM (SELECT id, first_load, load_id, sequence FROM load_key WHERE system = $1 AND keys = $2 AND id > $6 \
-         ORDER BY id LIMIT $7) AS slice"
-    );
-    let args = load.args_with([load.introduced_by()]);
-    let (mut slices, mut counts, mut from_late_files) = (Slices::new(store, &sql, &args), KeyCounts::default(), 0);
-    while let Some(row) = slices.read().await? {
-        counts.known += row.int(1);
-        counts.vanished += row.int(2);
-        from_late_files += row.int(3);
-    }
-    Ok((counts, from_late_files))
+/// Counts the record keys that were stored before a full load. For a late file, that includes its own.
+pub async fn count_known(store: &Store, load: ComparedLoad<'_>) -> Result<i64, Error> {
+    let sql = "SELECT MAX(id), COUNT(CASE WHEN first_load <> $3 OR first_load = $4 THEN 1 END) \
+               FROM (SELECT id, first_load FROM load_key WHERE system = $1 AND keys = $2 AND id > $5 ORDER BY id LIMIT $6) AS slice";
+    Slices::new(store, sql, &[load.keys.system.into(), load.keys.name.into(), load.id.into(), load.introduced_by()]).sum().await
 }
 
-/// Stores the result of comparing a fully read load with the stored keys: its new `state`, the `counts`, and the sequence
-/// (version number) and time in `ended`. A file that arrived after a full file of a later day keeps its old sequence. Does
-/// nothing unless the load is in the `Ended` state.
-pub async fn save_decision(
-    tx: &mut Tx,
-    load: LoadId<'_>,
-    ended: &EndedLoad,
-    state: LoadState,
-    counts: KeyCounts,
-) -> Result<(), Error> {
-    let sql = "UPDATE full_load SET state = $4, known = $5, vanished = $6, occurred_at = $8, at = $9, \
-               sequence = CASE WHEN behind = 0 THEN $7 ELSE sequence END \
+/// Stores the result of comparing a load in the `Ended` state with the stored keys.
+pub async fn save_decision(tx: &mut Tx, load: LoadId<'_>, state: LoadState, counts: KeyCounts) -> Result<(), Error> {
+    let sql = "UPDATE full_load SET state = $4, known = $5, vanished = $6, at = $7 \
                WHERE system = $1 AND object = $2 AND id = $3 AND state = 'ended'";
-    let args = load.args_with([
-        state.as_str().into(),
-        counts.known.into(),
-        counts.vanished.into(),
-        ended.sequence.into(),
-        ended.occurred_at.as_str().into(),
-        clock::millis().into(),
-    ]);
+    let args = load.args_with([state.as_str().into(), counts.known.into(), counts.vanished.into(), clock::millis().into()]);
     tx.execute(sql, &args).await.map(drop)
 }
 
@@ -637,37 +572,51 @@ pub async fn hold_again(store: &Store, load: LoadId<'_>, counts: KeyCounts) -> R
     store.write(&sql, &load.args_with([counts.known.into(), counts.vanished.into()])).await.map(drop)
 }
 
-// Deleting vanished keys.
+// Applying a load.
 
-/// A key to delete.
-pub struct VanishedKey {
+/// A known key that a full load lacks, or lists with an older time.
+pub struct DifferingKey {
     pub id: String,
+    /// Its highest sequence and its latest read order.
+    pub version: Version,
     /// The encrypted content of its deletion.
     pub tombstone: String,
-    /// The sequence of its latest version.
-    pub sequence: i64,
+    /// The encrypted event that the load lists, or `None` if the load lacks the key.
+    pub reverted: Option<String>,
+    /// Whether it has only ever been in a late file.
+    pub is_from_late_file: bool,
 }
 
-/// Returns up to `limit` known record keys that the full load lacks, in id order after `after`, or an empty list at the end. It
-/// scans in slices, because millions of remaining keys may precede them.
-pub async fn vanished_keys(store: &Store, load: ComparedLoad<'_>, after: &str, limit: i64) -> Result<Vec<VanishedKey>, Error> {
+/// Returns up to `limit` keys in which a full load differs from what was known, in id order after `after`, or an empty list at
+/// the end. It scans in slices, because millions of other keys may precede them.
+pub async fn differing_keys(store: &Store, load: ComparedLoad<'_>, after: &str, limit: i64) -> Result<Vec<DifferingKey>, Error> {
     let slice_end =
         "SELECT MAX(id) FROM (SELECT id FROM load_key WHERE system = $1 AND keys = $2 AND id > $3 ORDER BY id LIMIT $4) AS slice";
     let sql = format!(
-        "SELECT id, sealed, sequence FROM load_key WHERE system = $1 AND keys = $2 AND load_id <> $3 AND sequence < $4 \
-         AND load_id NOT IN ({OTHER_PARTS}) AND ($7 = '' OR (first_load = $7 AND load_id = '')) AND id > $6 AND id <= $8 \
-         ORDER BY id LIMIT $5"
+        "SELECT id, sealed, sequence, position, file_rank, cause, CASE WHEN load_id = $3 THEN reverted END, load_id, first_load \
+         FROM load_key WHERE system = $1 AND keys = $2 AND (load_id <> $3 OR reverted <> '') AND load_id NOT IN ({OTHER_PARTS}) \
+         AND ($7 = '' OR (first_load = $7 AND load_id = '')) AND id > $6 AND id <= $8 ORDER BY id LIMIT $5"
     );
+    let key = |row: &Row| {
+        let (position, rank, cause) = (row.int(3), Rank(row.int(4)), Cause::from_number(row.int(5)));
+        DifferingKey {
+            id: row.text(0),
+            version: Version {
+                source_time: row.int(2),
+                provenance: Provenance { position, rank, cause, ..Provenance::default() },
+            },
+            tombstone: row.text(1),
+            reverted: row.optional_text(6),
+            is_from_late_file: row.str(7).is_empty() && !row.str(8).is_empty(),
+        }
+    };
     let key_set: [Arg; 2] = [load.keys.system.into(), load.keys.name.into()];
     let (mut slices, mut after) = (Slices::new(store, slice_end, &key_set).starting_after(after), after.to_owned());
     while let Some(last) = slices.read().await?.map(|row| row.text(0)) {
         let args = load.args_with([limit.into(), after.as_str().into(), load.introduced_by(), last.as_str().into()]);
         let rows = store.read(&sql, &args).await?;
         if !rows.is_empty() {
-            return Ok(rows
-                .iter()
-                .map(|row| VanishedKey { id: row.text(0), tombstone: row.text(1), sequence: row.int(2) })
-                .collect());
+            return Ok(rows.iter().map(key).collect());
         }
         after = last;
     }
@@ -676,10 +625,15 @@ pub async fn vanished_keys(store: &Store, load: ComparedLoad<'_>, after: &str, l
 
 /// Removes the record keys in `ids` that the full load still lacks, and returns how many it removed.
 pub async fn delete_vanished_keys(tx: &mut Tx, load: ComparedLoad<'_>, ids: &[&str]) -> Result<u64, Error> {
-    let sql = "DELETE FROM load_key WHERE system = $2 AND keys = $3 AND load_id <> $4 AND sequence < $5 \
-               AND id IN (SELECT value ->> 0 FROM {rows})";
-    let rows: Value = ids.iter().map(|id| json!([id])).collect();
-    tx.execute(sql, &[(&rows).into(), load.keys.system.into(), load.keys.name.into(), load.id.into(), load.sequence.into()]).await
+    let sql = "DELETE FROM load_key WHERE system = $2 AND keys = $3 AND load_id <> $4 AND id IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[Arg::rows(ids), load.keys.system.into(), load.keys.name.into(), load.id.into()]).await
+}
+
+/// Makes the older time with which the full load lists these keys their current one.
+pub async fn accept_reverted_keys(tx: &mut Tx, keys: KeySet<'_>, ids: &[&str]) -> Result<(), Error> {
+    let sql = "UPDATE load_key SET sequence = listed, reverted = '' \
+               WHERE system = $2 AND keys = $3 AND id IN (SELECT value ->> 0 FROM {rows})";
+    tx.execute(sql, &[Arg::rows(ids), keys.system.into(), keys.name.into()]).await.map(drop)
 }
 
 /// Adds `count` to the number of records that a full load has deleted.
@@ -694,17 +648,17 @@ pub async fn mark_done(store: &Store, load: LoadId<'_>) -> Result<(), Error> {
     store.write(sql, &load.args_with([clock::millis().into()])).await.map(drop)
 }
 
-/// A deletion scan that lacked some keys.
-pub struct DeletionScan {
-    pub id: String,
+/// A full load that has deleted records.
+pub struct DeletingLoad {
+    /// The time of its deletions.
     pub occurred_at: String,
+    pub position: i64,
 }
 
-/// Returns a source system's deletion scans (reads of all its keys, to detect deleted records) that found known keys missing.
-pub async fn deletion_scans(store: &Store, system: &str) -> Result<Vec<DeletionScan>, Error> {
-    let sql = "SELECT id, occurred_at FROM full_load WHERE system = $1 AND sequence = $2 AND vanished > 0";
-    let rows = store.read(sql, &[system.into(), i64::MAX.into()]).await?;
-    Ok(rows.iter().map(|row| DeletionScan { id: row.text(0), occurred_at: row.text(1) }).collect())
+/// Returns all full loads that have deleted records.
+pub async fn with_deletions(store: &Store) -> Result<Vec<DeletingLoad>, Error> {
+    let rows = store.read("SELECT occurred_at, position FROM full_load WHERE deleted > 0", &[]).await?;
+    Ok(rows.iter().map(|row| DeletingLoad { occurred_at: row.text(0), position: row.int(1) }).collect())
 }
 
 // The outbox of deletions.

@@ -30,6 +30,8 @@ struct StoredPollState {
     last: Option<(String, Vec<String>)>,
     high: Option<i64>,
     floor: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    forgotten: Option<i64>,
     checked: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     bound: Option<String>,
@@ -56,6 +58,8 @@ pub struct PollState {
     high: Option<i64>,
     /// The lowest watermark that the window still covers. Polls do not go back further.
     floor: Option<i64>,
+    /// The watermark below which the window has dropped rows. A poll returns there only after the hub's clock was set back.
+    forgotten: Option<i64>,
     /// The last report of unreadable rows: its date, `/`, and their count or `?`. Format 1 has only the date.
     pub checked: String,
     /// The highest watermark that the current poll reads, if the table has the `upper` option.
@@ -96,6 +100,7 @@ impl PollState {
             high: stored.high.filter(|_| stored.last.is_some()),
             last: stored.last,
             floor: stored.floor,
+            forgotten: stored.forgotten,
             checked: stored.checked,
             bound: stored.bound,
             remaining_after: stored.rest,
@@ -187,6 +192,7 @@ impl PollState {
             last,
             high,
             floor,
+            forgotten,
             checked,
             bound,
             remaining_after: rest,
@@ -197,8 +203,22 @@ impl PollState {
             is_seeking_end: is_sought,
             ..
         } = self;
-        let stored =
-            StoredPollState { watermark, key, alike, last, high, floor, checked, bound, rest, unseen, by, format, is_sought };
+        let stored = StoredPollState {
+            watermark,
+            key,
+            alike,
+            last,
+            high,
+            floor,
+            forgotten,
+            checked,
+            bound,
+            rest,
+            unseen,
+            by,
+            format,
+            is_sought,
+        };
         let mut json = serde_json::to_value(stored).unwrap_or_default();
         json["window"] = window;
         if !touched.is_null() {
@@ -226,6 +246,11 @@ impl PollState {
             self.set_last_row(mark, key);
         }
         self.window.insert(units, fingerprint)
+    }
+
+    /// Returns whether a row with the watermark `mark` may have been emitted although the window does not have it.
+    pub fn may_have_forgotten(&self, kind: WatermarkFormat, mark: &str) -> bool {
+        self.forgotten.is_some_and(|forgotten| kind.parse_units(mark).is_some_and(|units| units < forgotten))
     }
 
     /// Adds a row's content fingerprint to the deduplication window without moving the cursor. Returns `true` if the row has
@@ -285,7 +310,11 @@ impl PollState {
         };
         // Keep the entries of rows that this run has not reread yet.
         let read = if let Cursor::After(mark, _) = &self.cursor { kind.parse_units(mark) } else { None };
-        self.window.forget_before(newest.min(read.unwrap_or(newest)).saturating_sub(overlap));
+        let before = newest.min(read.unwrap_or(newest)).saturating_sub(overlap);
+        if self.window.oldest().is_some_and(|oldest| oldest < before) {
+            self.forgotten = self.forgotten.max(Some(before));
+        }
+        self.window.forget_before(before);
         if self.window.shrink() {
             self.floor = Some(self.window.oldest().unwrap_or_else(|| next_watermark(kind, high)));
         }

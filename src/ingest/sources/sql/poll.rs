@@ -203,6 +203,8 @@ impl SqlSource {
             let hash = fingerprint(&key.join("\u{1f}"), &data);
             let has_changed = self.fingerprints.has_changed(&mark, &key, hash);
             if state.advance(self.kind, &mark, &cursor_key(&data, &self.key), hash) {
+                // Rows come in the order of their watermarks, so the first one decides.
+                batch.may_repeat |= batch.rows.is_empty() && state.may_have_forgotten(self.kind, &mark);
                 self.emit(batch, &mark, &key, hash, data);
             } else if has_changed && batch.reread_from.is_none() {
                 batch.reread_from = self

@@ -64,7 +64,8 @@ pub struct Event<R = Value> {
     pub datacontenttype: String,
     /// The twelve-digit administrative division code.
     pub division: String,
-    /// The version number of the source record. It increases with every change, and lower values are superseded.
+    /// The version number of the source record. A publisher gives the source's time or counter. The router raises it if the
+    /// version wins despite a lower one, so that it never decreases for receivers.
     pub sequence: i64,
     pub partitionkey: PartitionKey,
     pub contenthash: ContentHash,
@@ -97,6 +98,9 @@ pub struct Event<R = Value> {
     /// on delivery. The lake keeps the stored ids.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub splitids: Vec<EventId>,
+    /// Set by an adapter for the router's version check. Copies for receivers do not have it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub provenance: Option<super::version::Provenance>,
     pub data: Data<R>,
 }
 
@@ -141,6 +145,7 @@ impl Event {
             backfill: None,
             uniqueid: false,
             splitids: Vec::new(),
+            provenance: None,
             id,
             data: Data { record, quality: Vec::new() },
         }
@@ -182,6 +187,7 @@ impl<R> Event<R> {
             backfill: self.backfill,
             uniqueid: self.uniqueid,
             splitids: self.splitids,
+            provenance: self.provenance,
             data: Data { record, quality: self.data.quality },
         }
     }

@@ -226,20 +226,11 @@ pub async fn link_new_person_events(tx: &mut Tx, links: &BTreeSet<(String, Strin
 }
 
 /// Notes in `push_counted` that these occurrence IDs of pushed records are included in their source's reconciliation total.
-/// Each `i64` is the record's order key, a sort position comparable with those of dead letters. Returns the IDs that were not
-/// noted before.
+/// Each `i64` is the time of counting. Returns the IDs that were not noted before.
 pub async fn insert_counted(tx: &mut Tx, occurrences: &[(&Occurrence, i64)]) -> Result<Vec<String>, Error> {
     let sql = "INSERT INTO push_counted (occurrence, at) SELECT value ->> 0, CAST(value ->> 1 AS BIGINT) FROM {rows} WHERE true \
            ON CONFLICT DO NOTHING RETURNING occurrence";
     Ok(tx.read(sql, &[Arg::rows(occurrences)]).await?.iter().map(|row| row.text(0)).collect())
-}
-
-/// Returns the occurrence IDs among `occurrences` that `push_counted` lists as already counted for their source, each with its
-/// stored order key. Those with an order key below `min_order_key` are left out.
-pub async fn counted_order_keys(store: &Store, occurrences: &[String], min_order_key: i64) -> Result<Vec<(String, i64)>, Error> {
-    let sql = "SELECT occurrence, at FROM push_counted WHERE occurrence IN (SELECT value ->> 0 FROM {rows}) AND at >= $2";
-    let rows = store.read(sql, &[Arg::rows(occurrences), min_order_key.into()]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
 /// Returns the occurrence IDs (appearances of records at their source) among `occurrences` that have a row in the

@@ -6,7 +6,7 @@ use crate::Item;
 use db::{Error, Store};
 use model::{
     clock,
-    event::{Event, Quality, cloud_event::QualityLevel},
+    event::{Event, Quality, cloud_event::QualityLevel, version::Cause},
 };
 use versions::repository::objects;
 
@@ -18,7 +18,7 @@ impl BatchState {
     /// in this batch. It is needed to decide whether that response is stale or only dated too early.
     pub(super) async fn load_previous_sequences(&mut self, store: &Store, items: &[Item]) -> Result<(), Error> {
         let early = items.iter().filter(|item| item.event.is_bank_answer()).filter_map(|item| {
-            let last = self.latest.get(&item.object).filter(|last| last.sequence > item.event.sequence)?;
+            let last = self.latest.get(&item.object).filter(|last| last.version.source_time > item.version.source_time)?;
             Some((&item.object, last.sequence))
         });
         let early: Vec<_> = early.collect();
@@ -28,19 +28,19 @@ impl BatchState {
         Ok(())
     }
 
-    /// If the item is a bank response dated before the payroll line that it answers, raises its version number (`sequence`)
-    /// above the line's and adds a quality remark, because partners order by `sequence` too. Returns whether it was raised.
-    pub(super) fn raise_early_response(&mut self, Item { event, object, .. }: &mut Item) -> bool {
+    /// If the item is a bank response dated before the payroll line that it answers, moves its version after the line's and adds
+    /// a quality remark. Returns whether it did.
+    pub(super) fn order_early_response(&mut self, Item { event, object, version, .. }: &mut Item) -> bool {
         let last = self.latest.get(object).filter(|_| event.dataset_name() == "assistance-payment");
-        let Some(last) = last.map(|last| last.sequence) else { return false };
-        let is_early = last > event.sequence && self.follows(event, object, last);
+        let Some((sequence, time)) = last.map(|last| (last.sequence, last.version.source_time)) else { return false };
+        let is_early = time > version.source_time && self.follows(event, object, sequence);
         if is_early {
-            event.sequence = last.saturating_add(1);
+            (version.source_time, version.provenance.cause) = (time.saturating_add(1), Cause::Response);
             let (rule, field) = (ANSWERED_EARLY.to_owned(), "status".to_owned());
             event.data.quality.push(Quality { rule, level: QualityLevel::Fix, field });
         }
-        if last < event.sequence {
-            self.previous_sequences.insert(object.clone(), last);
+        if time < version.source_time {
+            self.previous_sequences.insert(object.clone(), sequence);
         }
         is_early
     }

@@ -15,10 +15,10 @@ const TIMES: Range<i64> = 1_000_000_000_000..100_000_000_000_000;
 /// Sequences that are far below those. This includes Unix seconds.
 const COUNTERS: Range<i64> = 0..100_000_000_000;
 
-/// Returns the outcome for a changed record whose version number (`sequence`) is below `last`, that of its latest version.
+/// Returns the outcome for a changed record that has lost against its latest version, whose source time is `last`.
 /// Normally this is `Superseded` (stale). It is `Rejected` if the record's number is a counter while `last` is a timestamp,
 /// because the two cannot be compared.
-pub(super) fn lower_sequence_outcome(last: i64, event: &Event) -> RouteOutcome {
+pub(super) fn stale_outcome(last: i64, event: &Event) -> RouteOutcome {
     let is_counter = || COUNTERS.contains(&event.sequence) && event.day() != clock::day_of(event.sequence);
     if !TIMES.contains(&last) || !is_counter() {
         return RouteOutcome::Superseded;

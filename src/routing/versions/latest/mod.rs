@@ -45,16 +45,6 @@ pub fn keeps_dataset(dataset: &str) -> bool {
     !EXCLUDED_DATASETS.contains(&dataset)
 }
 
-/// A suffix on a version's content key in `fence`. It makes the router treat a duplicate as a change and deliver it again.
-/// The duplicate may never arrive, so the key itself stays readable.
-pub const REDELIVERY_MARKER: &str = " once more";
-
-/// Returns a record's content key, as stored in the deduplication table `fence`, without the [`REDELIVERY_MARKER`] suffix that
-/// forces a duplicate to be delivered again.
-pub fn strip_redelivery_marker(in_fence: &str) -> &str {
-    in_fence.strip_suffix(REDELIVERY_MARKER).unwrap_or(in_fence)
-}
-
 /// The location of a deleted record, or of one whose dataset is not stored here.
 pub const NOWHERE: PackLocation = PackLocation { pack: 0, slot: -1 };
 

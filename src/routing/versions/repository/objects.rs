@@ -7,7 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
+use crate::decide::StoredVersion;
 use db::{Arg, Error, Row, Rows, Slices, Store, Tx};
+use model::event::version::{Cause, Provenance, Rank, Version};
 use model::event::{Event, EventId};
 
 /// The SQL condition for a `fence` row whose latest version is known only by its hash or is in a damaged pack.
@@ -37,15 +39,49 @@ fn object_rows<'a>(objects: impl IntoIterator<Item = &'a String>) -> Arg {
     (&objects.into_iter().map(|object| json!([object])).collect::<Value>()).into()
 }
 
-/// Inserts rows into `fence`. Despite its name, `county` holds the full twelve-digit division code.
-const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state, pack, slot, county, turn) \
-     SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, COALESCE(value ->> 4, ''), \
-     CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT) \
-     FROM {rows} WHERE true";
+/// The `fence` columns from which [`stored_version`] builds a version. Despite its name, `county` holds the full division code.
+pub const VERSION_COLUMNS: &str =
+    "said, sequence, county, turn, COALESCE(source_time, sequence), position, file_rank, cause, replaces_until";
+/// Placeholders for [`VERSION_COLUMNS`] in the other branches of a `UNION`.
+pub const NO_VERSION: &str = "'', CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(0 AS BIGINT), \
+                              CAST(0 AS BIGINT), CAST(0 AS BIGINT), CAST(0 AS BIGINT)";
+
+/// Reads the [`VERSION_COLUMNS`] that begin at column `first`.
+pub fn stored_version(row: &Row, first: usize) -> StoredVersion {
+    let provenance = Provenance {
+        position: row.int(first + 5),
+        rank: Rank(row.int(first + 6)),
+        cause: Cause::from_number(row.int(first + 7)),
+        replaces_until: row.checked::<Option<i64>>(first + 8).flatten(),
+        redeliver: false,
+    };
+    StoredVersion {
+        content_key: row.text(first),
+        sequence: row.int(first + 1),
+        area: row.int(first + 2),
+        ordinal: row.int(first + 3),
+        version: Version { source_time: row.int(first + 4), provenance },
+    }
+}
+
+/// Returns the cells for `source_time`, `position`, `file_rank`, `cause` and `replaces_until`. Two of them are nearly always NULL.
+fn version_cells(Version { source_time, provenance }: &Version, sequence: i64) -> (Option<i64>, i64, i64, i64, Option<i64>) {
+    let source_time = Some(*source_time).filter(|time| *time != sequence);
+    (source_time, provenance.position, provenance.rank.0, provenance.cause as i64, provenance.replaces_until)
+}
+
+const ADD: &str = "INSERT INTO fence (object_id, sequence, said, event_id, state, pack, slot, county, turn, \
+                   source_time, position, file_rank, cause, replaces_until) \
+                   SELECT value ->> 0, CAST(value ->> 1 AS BIGINT), value ->> 2, value ->> 3, COALESCE(value ->> 4, ''), \
+                   CAST(value ->> 5 AS BIGINT), CAST(value ->> 6 AS BIGINT), CAST(value ->> 7 AS BIGINT), CAST(value ->> 8 AS BIGINT), \
+                   CAST(value ->> 9 AS BIGINT), CAST(value ->> 10 AS BIGINT), CAST(value ->> 11 AS BIGINT), \
+                   CAST(value ->> 12 AS BIGINT), CAST(value ->> 13 AS BIGINT) FROM {rows} WHERE true";
 
 /// The upsert clause for existing records. It is omitted for first versions, because PostgreSQL would look up each one again.
 const ON_CONFLICT_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence = excluded.sequence, said = excluded.said, \
      event_id = excluded.event_id, pack = excluded.pack, slot = excluded.slot, county = excluded.county, turn = excluded.turn, \
+     source_time = excluded.source_time, position = excluded.position, file_rank = excluded.file_rank, cause = excluded.cause, \
+     replaces_until = excluded.replaces_until, \
      state = CASE WHEN excluded.state = '' AND excluded.said NOT LIKE 'delete:%' THEN fence.state ELSE excluded.state END \
      WHERE excluded.sequence >= fence.sequence";
 
@@ -53,6 +89,7 @@ const ON_CONFLICT_UPDATE: &str = "ON CONFLICT (object_id) DO UPDATE SET sequence
 pub struct NewVersion<'a> {
     pub object: &'a str,
     pub event: &'a Event,
+    pub version: Version,
     /// The state of the record's case.
     pub state: Option<&'a str>,
     pub location: PackLocation,
@@ -71,7 +108,7 @@ pub struct NewVersions {
 
 impl NewVersions {
     pub fn push(&mut self, version: &NewVersion<'_>) {
-        let NewVersion { object, event, state, location, ordinal, is_update } = version;
+        let NewVersion { object, event, version, state, location, ordinal, is_update } = version;
         let rows = if *is_update { &mut self.later } else { &mut self.first };
         rows.push((
             object,
@@ -79,7 +116,7 @@ impl NewVersions {
             event.content_key(),
             &event.id,
             state,
-            (location.pack, location.slot, event.area(), ordinal),
+            ((location.pack, location.slot, event.area(), ordinal), version_cells(version, event.sequence)),
         ));
     }
 
@@ -95,23 +132,28 @@ impl NewVersions {
     }
 }
 
-/// A duplicate of a record's latest version that has a higher version number (`sequence`).
+/// A duplicate of a record's latest version that takes its position in the order of versions.
 pub struct LaterDuplicate<'a> {
     pub object: &'a str,
     pub event: &'a Event,
+    pub version: Version,
     /// The ordinal among the dead letters of its key, or 0.
     pub ordinal: i64,
 }
 
-/// Raises the stored version number (`sequence`) and replaces the event id of each record with those of its later duplicate.
-/// Skips a record whose stored content has changed or whose number is already higher.
-pub async fn raise_sequences(tx: &mut Tx, duplicates: &[LaterDuplicate<'_>]) -> Result<(), Error> {
-    let sql = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), event_id = value ->> 3, \
-     turn = CAST(value ->> 4 AS BIGINT) FROM {rows} \
-     WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 2 AND fence.sequence <= CAST(value ->> 1 AS BIGINT)";
+/// Replaces the version and the event id of each record with those of its later duplicate. Skips a record whose stored content
+/// has changed or whose `sequence` is already higher.
+pub async fn advance_to_duplicates(tx: &mut Tx, duplicates: &[LaterDuplicate<'_>]) -> Result<(), Error> {
+    let sql = "UPDATE fence SET sequence = CAST(value ->> 1 AS BIGINT), event_id = value ->> 3, turn = CAST(value ->> 4 AS BIGINT), \
+               source_time = CAST(value ->> 5 AS BIGINT), position = CAST(value ->> 6 AS BIGINT), \
+               file_rank = CAST(value ->> 7 AS BIGINT), cause = CAST(value ->> 8 AS BIGINT), \
+               replaces_until = CAST(value ->> 9 AS BIGINT) FROM {rows} \
+               WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 2 AND fence.sequence <= CAST(value ->> 1 AS BIGINT)";
     let rows: Rows = duplicates
         .iter()
-        .map(|LaterDuplicate { object, event, ordinal }| (object, event.sequence, event.content_key(), &event.id, ordinal))
+        .map(|LaterDuplicate { object, event, version, ordinal }| {
+            (object, event.sequence, event.content_key(), &event.id, ordinal, version_cells(version, event.sequence))
+        })
         .collect();
     if rows.is_empty() { Ok(()) } else { tx.put(sql, [rows.into()]).await }
 }
@@ -400,34 +442,6 @@ pub(crate) async fn merge_superseded_counts(store: &Store) -> Result<(), Error> 
     tx.commit().await
 }
 
-/// The event that holds a record's latest version.
-pub struct LatestEvent {
-    pub object_id: String,
-    pub event_id: String,
-}
-
-/// Returns the event id of the latest version of each of these record ids. Unknown records are omitted.
-pub async fn latest_events(store: &Store, objects: &[&str]) -> Result<Vec<LatestEvent>, Error> {
-    let sql = "SELECT object_id, event_id FROM fence WHERE object_id IN (SELECT value ->> 0 FROM {rows})";
-    let rows: Value = objects.iter().map(|object| json!([object])).collect();
-    let rows = store.read(sql, &[(&rows).into()]).await?;
-    Ok(rows.iter().map(|row| LatestEvent { object_id: row.text(0), event_id: row.text(1) }).collect())
-}
-
-/// The version number (`sequence`) of a record's latest version.
-pub struct LatestSequence {
-    pub sequence: i64,
-    pub is_deletion: bool,
-}
-
-/// Returns each known record id among `objects` with the version number of its latest version, and whether that version is a
-/// deletion.
-pub async fn latest_sequences(store: &Store, objects: &[&str]) -> Result<Vec<(String, LatestSequence)>, Error> {
-    let sql = "SELECT object_id, sequence, said FROM {rows} CROSS JOIN fence WHERE object_id = value ->> 0";
-    let latest = |row: &Row| LatestSequence { sequence: row.int(1), is_deletion: row.str(2).starts_with("delete:") };
-    Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| (row.text(0), latest(row))).collect())
-}
-
 /// Returns those of the record ids `objects` that are payments still awaiting the bank's response: their state is `SENT` and
 /// they have no earlier version.
 pub async fn payments_awaiting_answer(store: &Store, objects: &[&str]) -> Result<Vec<String>, Error> {
@@ -436,13 +450,20 @@ pub async fn payments_awaiting_answer(store: &Store, objects: &[&str]) -> Result
     Ok(store.read(sql, &[Arg::rows(objects)]).await?.iter().map(|row| row.text(0)).collect())
 }
 
-/// Takes `(record id, content key)` pairs, and appends `marker` to the record's stored content key (operation and content hash)
-/// if that is unchanged. The router then no longer treats the same content as a duplicate.
-pub async fn append_to_content_keys(store: &Store, versions: &[(&str, String)], marker: &str) -> Result<(), Error> {
-    let sql = "UPDATE fence SET said = fence.said || (value ->> 2) FROM {rows} \
-               WHERE fence.object_id = value ->> 0 AND fence.said = value ->> 1";
-    let rows: Value = versions.iter().map(|(object, content_key)| json!([object, content_key, marker])).collect();
-    store.write(sql, &[(&rows).into()]).await.map(drop)
+/// Marks the deletions that full loads made before versions had a cause. `loads` pairs the sequence of each load's deletions
+/// with its ingest position.
+pub async fn mark_load_deletions(store: &Store, loads: &[(i64, i64)]) -> Result<(), Error> {
+    let slice =
+        "SELECT MAX(object_id) FROM (SELECT object_id FROM fence WHERE object_id > $1 ORDER BY object_id LIMIT $2) AS slice";
+    let sql = "UPDATE fence SET cause = $2, position = CAST(value ->> 1 AS BIGINT) FROM {rows} \
+               WHERE object_id > $3 AND object_id <= $4 AND said LIKE 'delete:%' AND fence.position = 0 \
+               AND sequence = CAST(value ->> 0 AS BIGINT)";
+    let (mut slices, mut after) = (Slices::new(store, slice, &[]), String::new());
+    while let Some(last) = slices.read().await?.map(|row| row.text(0)) {
+        store.write(sql, &[Arg::rows(loads), (Cause::Absent as i64).into(), after.into(), last.as_str().into()]).await?;
+        after = last;
+    }
+    Ok(())
 }
 
 /// Deletes the counts of superseded versions for the packs (blocks of stored records) with these numbers.

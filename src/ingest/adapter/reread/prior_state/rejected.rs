@@ -69,10 +69,7 @@ impl Rejected {
 
 #[cfg(test)]
 mod tests {
-    use super::{
-        super::{PriorState, RecordLookup},
-        *,
-    };
+    use super::*;
     use model::event::cloud_event::placeholder_event;
 
     #[tokio::test]
@@ -91,8 +88,9 @@ mod tests {
         }
         june.occurrence = Occurrence::derive(&june.id, "again");
         let object = june.object_id();
-        let lookups = [RecordLookup { first: "", event: &june, object: &object, is_out_of_order: false }];
-        let mut rejected = PriorState::look_up(&store, &keys, "reading", &lookups, std::iter::empty()).await.unwrap().rejected;
+        let (partitions, objects) =
+            (FxHashSet::from_iter([june.partitionkey.to_string()]), FxHashSet::from_iter([object.as_str()]));
+        let mut rejected = Rejected::look_up(&store, &keys, &partitions, &objects).await.unwrap();
         assert_eq!(rejected.0.len(), 1, "records of other objects are not kept");
         assert_eq!(rejected.replace(&object, &june), [format!("d{PAGE_SIZE}")]);
         assert!(rejected.replace(&object, &june).is_empty() && rejected.first_bookdate_before(&object, &june).is_some());

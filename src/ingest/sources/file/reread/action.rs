@@ -51,8 +51,10 @@ impl FileRereader {
             None => FileAction::MoveBack,
         };
         let is_unknown = last.is_none() && entry.folder == DONE;
+        let (started, read_at) = last.as_ref().map_or((0, entry.at), |last| (last.position, last.at));
         let repeat = last.filter(|last| last.digest == digest).map_or(0, |last| last.repeats);
-        let start = FilePosition::at_start(entry.name.clone(), digest, &stamp);
+        let rank = self.files.rank_of(&original, read_at);
+        let start = FilePosition { started, rank, ..FilePosition::at_start(entry.name.clone(), digest, &stamp) };
         if matches!(action, FileAction::MoveBack | FileAction::MoveBackAsChange) && !self.scope.dry_run {
             let (folder, name) = (self.files.folder.clone(), entry.name.clone());
             let moved = blocking(&self.inbox, STEP_TIMEOUT, move || folder.move_back(&name)).await;
