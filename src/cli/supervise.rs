@@ -43,21 +43,9 @@ enum Command {
         format: output::Format,
     },
     /// List alerts, newest first.
-    Alerts {
-        /// Only alerts of this rule.
-        #[arg(long)]
-        rule: Option<String>,
-        /// Filter by state: open, closed, suppressed or gone. Default: all.
-        #[arg(long, value_parser = known_state)]
-        state: Option<String>,
-        /// Only this division and its subdivisions, given as the leading digits of its code.
-        #[arg(long, value_parser = output::division)]
-        division: Option<String>,
-        #[arg(long, default_value_t = 1_000_000, value_parser = output::limit)]
-        limit: i64,
-        #[command(flatten)]
-        format: output::Format,
-    },
+    Alerts(ListArgs),
+    /// List the persons who may be entitled to a benefit and do not get it, newest first.
+    Leads(ListArgs),
     /// Compare the alerts with the anomalies planted in a simulated province. Shows the precision and recall of each rule.
     Score {
         /// The folder that `civilhub simulate` wrote.
@@ -84,6 +72,23 @@ enum Command {
     },
 }
 
+#[derive(Debug, clap::Args)]
+struct ListArgs {
+    /// Only the results of this rule.
+    #[arg(long)]
+    rule: Option<String>,
+    /// Filter by state: open, closed, suppressed or gone. Default: all.
+    #[arg(long, value_parser = known_state)]
+    state: Option<String>,
+    /// Only this division and its subdivisions, given as the leading digits of its code.
+    #[arg(long, value_parser = output::division)]
+    division: Option<String>,
+    #[arg(long, default_value_t = 1_000_000, value_parser = output::limit)]
+    limit: i64,
+    #[command(flatten)]
+    format: output::Format,
+}
+
 /// Parses an alert state, where an empty string means all. Unknown names are rejected, because a typo would look like a state
 /// without alerts.
 fn known_state(text: &str) -> Result<String, &'static str> {
@@ -105,24 +110,33 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
             output::say!("the rules have evaluated all records");
         }
         Command::Backtest { rule, format } => return backtest(global, &rule, format).await,
-        Command::Alerts { rule, state, division, limit, format } => {
-            let (config, store) = global.store().await?;
-            let division = division.map(|code| model::china::division::stem(&code).to_owned());
-            let filter = Filter { rule, state, division, limit };
-            let alerts = alert::list(&store, &filter).await.map_err(|error| error.fault())?;
-            if alerts.is_empty()
-                && let Some(unknown) = filter.rule.as_deref().and_then(|id| unknown_rule(&config.paths.rules, id))
-            {
-                output::warn_unknown(&unknown);
-            }
-            output::warn_if_limited(alerts.len(), limit);
-            if format.is_json() { output::json(&alerts)? } else { output::say!("{}", table(&alerts)) }
-        }
+        Command::Alerts(args) => list_alerts(global, args, false).await?,
+        Command::Leads(args) => list_alerts(global, args, true).await?,
         Command::Score { truth, format } => return score(global, &truth, format).await,
         Command::Suppress { id, reason } => suppress(global, &id, &reason).await?,
         Command::Retire { rule, reason } => Box::pin(retire(global, &rule, reason.trim())).await?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+async fn list_alerts(global: &Global, args: ListArgs, leads: bool) -> anyhow::Result<()> {
+    let ListArgs { rule, state, division, limit, format } = args;
+    let (config, store) = global.store().await?;
+    let division = division.map(|code| model::china::division::stem(&code).to_owned());
+    let filter = Filter { rule, state, division, leads, limit };
+    let alerts = alert::list(&store, &filter).await.map_err(|error| error.fault())?;
+    if alerts.is_empty()
+        && let Some(unknown) = filter.rule.as_deref().and_then(|id| unknown_rule(&config.paths.rules, id))
+    {
+        output::warn_unknown(&unknown);
+    }
+    output::warn_if_limited(alerts.len(), limit);
+    if format.is_json() {
+        output::json(&alerts)?
+    } else {
+        output::say!("{}", table(&alerts))
+    }
+    Ok(())
 }
 
 /// Returns an error if no supervision rule in `folder` or built into the hub has this `id`, so that a typo does not look like a
@@ -223,11 +237,18 @@ async fn backtest(global: &Global, file: &PathBuf, format: output::Format) -> an
 
 async fn score(global: &Global, truth: &std::path::Path, format: output::Format) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
-    let hash = KeyedHash::new(&Keys::load(&config.key_file())?.hmac);
-    let filter = Filter { limit: i64::MAX, ..Filter::default() };
-    let mut alerts = alert::list(&store, &filter).await.map_err(|error| error.fault())?;
-    alerts.retain(|alert| alert.state != "gone");
-    let scores = score::score(&alerts, truth, &hash)?;
+    let keys = Keys::load(&config.key_file())?;
+    let raised = async |leads: bool| {
+        let alerts = alert::list(&store, &Filter { leads, limit: i64::MAX, ..Filter::default() }).await;
+        alerts
+            .map(|alerts| alerts.into_iter().filter(|alert| alert.state != "gone").collect::<Vec<_>>())
+            .map_err(|error| error.fault())
+    };
+    let mut scores = score::score(&raised(false).await?, truth, &KeyedHash::new(&keys.hmac))?;
+    // Leads do not affect the exit code. They rest on missing records, so a rejected source row can cause a false one.
+    let is_good = scores.iter().all(score::RuleScore::is_good);
+    let index = identity::index::StoreIndex::new(store.clone(), identity::index::IdentityKeys::of(&keys))?;
+    scores.extend(score::score_leads(&raised(true).await?, truth, &index).await?);
     if format.is_json() {
         output::json(&scores)?;
     } else {
@@ -237,7 +258,7 @@ async fn score(global: &Global, truth: &std::path::Path, format: output::Format)
         });
         output::say!("{}", output::table(["rule", "planted", "found", "precision", "recall"], rows));
     }
-    Ok(output::exit_code_for(!scores.iter().all(score::RuleScore::is_good)))
+    Ok(output::exit_code_for(!is_good))
 }
 
 async fn suppress(global: &Global, id: &str, reason: &str) -> anyhow::Result<()> {

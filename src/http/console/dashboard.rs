@@ -176,7 +176,10 @@ impl Console {
     pub(super) async fn sums(&self, filter: &AlertFilter) -> Result<Vec<AlertTotals>, db::Error> {
         let snapshot = self.dashboard_snapshot().await?;
         let cached = &snapshot.open.sums;
-        if !filter.division.is_empty() || cached.iter().map(|sum| sum.alerts).sum::<i64>() < CACHED_COUNT_THRESHOLD {
+        if filter.leads
+            || !filter.division.is_empty()
+            || cached.iter().map(|sum| sum.alerts).sum::<i64>() < CACHED_COUNT_THRESHOLD
+        {
             return filter.sums(&self.hub.store).await;
         }
         let is = |wanted: &str, value: &str| wanted.is_empty() || wanted == value;
@@ -189,7 +192,7 @@ impl Console {
         let snapshot = self.dashboard_snapshot().await?;
         let is_unfiltered = (filter.state.as_str(), filter.rule.as_str(), filter.division.as_str()) == ("open", "", "");
         let cached = &snapshot.open.alerts;
-        let is_large = is_unfiltered && cached.values().sum::<i64>() >= CACHED_COUNT_THRESHOLD;
+        let is_large = is_unfiltered && !filter.leads && cached.values().sum::<i64>() >= CACHED_COUNT_THRESHOLD;
         Ok(is_large.then(|| cached.iter().map(|(division, count)| (division.clone(), *count)).collect()))
     }
 

@@ -82,6 +82,7 @@ const LABELS: &[(&str, &str)] = &[
     ("gone", "已自动解除"),
     ("high", "高"),
     ("medium", "中"),
+    ("lead", "线索"),
     ("low", "低"),
     ("viewer", "查看员"),
     ("operator", "运维员"),

@@ -23,6 +23,7 @@
 
 mod batch;
 mod batch_types;
+pub mod birth_dates;
 mod catch_up;
 mod cleared_numbers;
 mod decision_lock;

@@ -210,6 +210,24 @@ pub async fn increment_rules_revision(tx: &mut Tx) -> Result<(), Error> {
     tx.put(NEXT_RULES_REVISION, Vec::new()).await
 }
 
+/// Returns the last day, as a Julian day number, for which supervision has re-evaluated its time-dependent rules.
+///
+/// # Errors
+/// The database failed.
+pub async fn rules_day(store: &Store) -> Result<Option<i64>, Error> {
+    store.read("SELECT turn FROM identity_turn WHERE name = 'rules-day'", &[]).await.map(first)
+}
+
+/// Stores the day that [`rules_day`] returns.
+///
+/// # Errors
+/// The database failed.
+pub async fn set_rules_day(store: &Store, day: i64) -> Result<(), Error> {
+    let sql =
+        "INSERT INTO identity_turn (name, turn) VALUES ('rules-day', $1) ON CONFLICT (name) DO UPDATE SET turn = excluded.turn";
+    store.write(sql, &[day.into()]).await.map(drop)
+}
+
 /// A merge that supervision has not processed yet.
 pub struct UnsupervisedMerge {
     pub old_key: String,
@@ -298,6 +316,12 @@ pub(crate) async fn person_seqs(reader: Reader<'_>, keys: Rows) -> Result<Vec<Pe
 pub(crate) async fn profile(store: &Store, key: &PersonKey) -> Result<Option<String>, Error> {
     let sql = "SELECT profile FROM person WHERE person_key = $1";
     store.read(sql, &[key.as_str().into()]).await.map(first)
+}
+
+/// Returns the encrypted golden records of up to `limit` active persons with keys above `after`, in key order.
+pub(crate) async fn active_profiles_after(store: &Store, after: &str, limit: i64) -> Result<Vec<Profile>, Error> {
+    let sql = "SELECT person_key, profile FROM person WHERE person_key > $1 AND state = 'active' ORDER BY person_key LIMIT $2";
+    store.read(sql, &[after.into(), limit.into()]).await.map(all)
 }
 
 /// Returns the encrypted golden record for each person key, following a merge to the surviving person. Unknown keys are

@@ -81,6 +81,7 @@ metrics! {
     PersonIndexBytes = Gauge "civilhub_person_index_bytes" [] "Router memory that grows with the number of known persons (0 in other roles)";
     HeldBytes = Gauge "civilhub_held_bytes" [Part] "Storage used by the database (store), archive and lake, measured within the last hour by the process that runs the lake";
     AlertsOpen = Gauge "civilhub_alerts_open" [Rule] "Supervision alerts awaiting the responsible office, across the whole database";
+    LeadsOpen = Gauge "civilhub_leads_open" [Rule] "Persons who may be entitled to a benefit and await a visit, across the whole database";
     Replayed = Counter "civilhub_dead_letters_replayed_total" [Stage] "Dead letters replayed by an operator and confirmed by the bus";
     Redeliveries = Counter "civilhub_redeliveries_total" [Stage] "Messages redelivered by the bus because a consumer died or requeued them";
     BatchesRepeated = Counter "civilhub_batches_repeated_total" [Stage] "Batches that failed as a whole (database or bus unavailable, or a panic) and are retried";

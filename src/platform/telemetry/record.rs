@@ -210,6 +210,13 @@ pub fn alerts_open<'a>(counts: impl Iterator<Item = (&'a str, u64)>) {
     }
 }
 
+/// Sets the gauge of open leads from pairs of rule ID and count.
+pub fn leads_open<'a>(counts: impl Iterator<Item = (&'a str, u64)>) {
+    for (rule, count) in counts {
+        set(Metric::LeadsOpen, vec![LabelValue::rule(rule)], count as f64);
+    }
+}
+
 /// Counts replayed dead letters that the bus confirmed.
 pub fn replayed(stage: Stage, count: usize) {
     if count > 0 {

@@ -15,10 +15,13 @@ use super::{
     TOO_MANY_FACTS,
     batch_result::BatchResult,
     causes,
+    daily::DailyCheck,
     evaluate::{MAX_STEPS, evaluate_unit},
     gather::{DueMarks, FactBatch, FactGraph, Scope},
     pages::FactPages,
+    refresh,
     repository::{self, DuePage},
+    resident::RESIDENT,
     rule::Rule,
     shards,
 };
@@ -66,6 +69,7 @@ pub struct RuleEngine {
     /// The shard key at which the next batch starts. It is locked during a batch, so that two tasks do not process the same
     /// facts.
     cursor: Mutex<String>,
+    daily: Mutex<DailyCheck>,
     pub(super) page_size: usize,
     /// The VRL step budget for one rule on one person.
     pub(super) steps: u64,
@@ -80,6 +84,7 @@ impl RuleEngine {
             keys,
             rules: rules.into(),
             cursor: Mutex::default(),
+            daily: Mutex::default(),
             page_size: PAGE_SIZE,
             steps: MAX_STEPS,
             yields_to_routers: false,
@@ -141,18 +146,21 @@ impl RuleEngine {
     }
 
     /// Runs the supervision rules on one batch of changed records in `shards` and saves the alerts. Returns `None` if there
-    /// is no work. The owner of shard 0 first follows merges and splits.
+    /// is no work. The owner of shard 0 first follows merges, splits and birthdays.
     async fn step(&self, shards: &[u16]) -> Result<Option<Progress>, Error> {
         let mut cursor = self.cursor.lock().await;
+        let is_checking_birthdays = shards.contains(&0)
+            && self.has_resident_rules()
+            && self.daily.lock().await.step(&self.store, &self.keys, &self.rules).await?;
         let mut page = self.due_page(shards, &cursor).await?;
         if page.has_identity_changes {
             self.follow_merges().await?;
             self.follow_splits().await?;
             page = self.due_page(shards, &cursor).await?;
         }
-        let has_more = page.is_full || page.has_identity_changes;
+        let has_more = page.is_full || page.has_identity_changes || is_checking_birthdays;
         let Some(last_key) = page.last_key else {
-            if has_more {
+            if page.is_full || page.has_identity_changes {
                 tokio::time::sleep(CONFLICT_PAUSE).await;
             }
             return Ok(has_more.then_some(Progress { has_more, was_expensive: false }));
@@ -187,7 +195,10 @@ impl RuleEngine {
             graph = FactGraph::new(&self.store, &self.keys);
             (scope, due) = graph.claim(due).await?;
         }
-        let batch = graph.batch(&scope);
+        if self.has_resident_rules() {
+            graph.load_bereaved(&due, &mut scope).await?;
+        }
+        let batch = self.batch(&mut graph, &scope).await?;
         let mut found = self.evaluate_batch(&batch, &|_| true);
         let reopened = causes::merge_with_stored(&self.store, &self.rules, &batch, &mut found.alerts).await?;
         let (gone, unmatched) = self.resolved_alerts(&mut graph, &batch, &due, &reopened, &mut found).await?;
@@ -253,7 +264,7 @@ impl RuleEngine {
             let objects: Vec<String> = candidates.iter().map(|stored| stored.object_id.clone()).collect();
             let mut scope = Scope::default();
             graph.load_around(&objects, &mut scope).await?;
-            let all = graph.batch(&scope);
+            let all = self.batch(graph, &scope).await?;
             let rules: FxHashSet<&String> = candidates.iter().map(|stored| &stored.rule).collect();
             let rechecked = self.evaluate_batch(&all, &|rule| rules.contains(&rule.definition.id));
             candidates.retain(|stored| !all.undecryptable.contains(&stored.object_id));
@@ -282,7 +293,7 @@ impl RuleEngine {
             let scope = Scope { persons: page.persons.into_iter().collect(), nameless: page.objects.into_iter().collect() };
             let mut graph = FactGraph::new(&self.store, &self.keys);
             graph.load(&scope).await?;
-            let batch = graph.batch(&scope);
+            let batch = self.batch(&mut graph, &scope).await?;
             if !batch.undecryptable.is_empty() {
                 return Err(sealed::decryption_error());
             }
@@ -310,6 +321,7 @@ impl RuleEngine {
     /// # Errors
     /// The database failed. A fact that cannot be decrypted is reported at the end.
     pub async fn reevaluate_all(&self) -> Result<(), Error> {
+        Box::pin(refresh::refresh_facts(&self.store, &self.keys)).await?;
         let mut pages = FactPages::default();
         while let Some(page) = pages.next(&self.store).await? {
             page.make_due(&self.store).await?;
@@ -319,6 +331,19 @@ impl RuleEngine {
             }
         }
         self.drain().await
+    }
+
+    fn has_resident_rules(&self) -> bool {
+        self.rules.iter().any(Rule::is_about_residents)
+    }
+
+    /// Builds the input for the rules from the units in `scope`, which `graph` must have loaded.
+    async fn batch(&self, graph: &mut FactGraph, scope: &Scope) -> Result<FactBatch, Error> {
+        let mut batch = graph.batch(scope);
+        if self.has_resident_rules() {
+            graph.describe_residents(&mut batch, clock::today()).await?;
+        }
+        Ok(batch)
     }
 
     /// Runs the rules for which `is_wanted` is true on each unit of `batch`.
@@ -337,6 +362,7 @@ impl RuleEngine {
                 .map(|(index, _)| &batch.facts[*index])
                 .filter(|fact| !fact.deleted)
                 .map(|fact| fact.dataset.as_str())
+                .chain(unit.resident.is_some().then_some(RESIDENT))
                 .collect();
             let rules: Vec<&Rule> = wanted.iter().copied().filter(|rule| present.contains(rule.definition.of.as_str())).collect();
             if !rules.is_empty() {

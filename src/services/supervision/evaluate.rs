@@ -57,10 +57,14 @@ pub(super) fn evaluate_unit(
         all.by_dataset.entry(&fact.dataset).or_default().push(view);
     }
     let indexes = facts.iter().enumerate().map(|(index, (fact, _))| (fact.object_id.as_str(), index)).collect();
+    let resident = unit.resident.as_ref().map(|resident| {
+        let home = &*batch.facts[resident.home];
+        (home, resident.view(home))
+    });
     let mut evaluator = UnitEvaluator { unit, facts: &facts, indexes, runtime, found, last_step: 0 };
     for rule in rules {
-        let mut open: Vec<&FactView<'_>> =
-            facts.iter().filter(|(fact, _)| fact.dataset == rule.definition.of && !fact.deleted).collect();
+        let records = facts.iter().filter(|(fact, _)| fact.dataset == rule.definition.of && !fact.deleted);
+        let mut open: Vec<&FactView<'_>> = records.chain(resident.iter().filter(|_| rule.is_about_residents())).collect();
         // Evaluate new records first. If the budget runs out, the others have been evaluated before.
         open.sort_by_key(|(fact, _)| !fact.is_new);
         evaluator.found.evaluated += open.len();
@@ -170,7 +174,8 @@ impl UnitEvaluator<'_> {
 
 fn alert_of(rule: &Rule, fact: &LoadedFact, unit: &PersonFacts, evidence: Value) -> Alert {
     Alert {
-        id: id_of(&rule.definition.id, &fact.object_id),
+        // A resident keeps their alert when another record comes to show where they live.
+        id: id_of(&rule.definition.id, if rule.is_about_residents() { &unit.person } else { &fact.object_id }),
         rule: rule.definition.id.clone(),
         severity: json!(rule.definition.severity).as_str().unwrap_or_default().to_owned(),
         owner: rule.owner_of(&fact.division),

@@ -6,6 +6,7 @@
 
 mod claim;
 mod links;
+mod residents;
 
 use std::{
     collections::{BTreeMap, BTreeSet},

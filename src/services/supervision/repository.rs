@@ -143,3 +143,31 @@ pub(super) async fn small_links(store: &Store, links: &BTreeSet<&Link>, max_pers
     let rows = store.read(SMALL_LINKS, &[Arg::rows(links), max_persons.into(), (2 * max_persons + 1).into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
+
+/// Two members of one household record.
+pub(super) struct Relative {
+    pub person: String,
+    /// The person's relation to the head of the household.
+    pub relation: String,
+    /// The current key of the other member.
+    pub relative: String,
+    pub relatives_relation: String,
+}
+
+/// Returns the members of every household record that lists one of `persons`, under a current or former key.
+pub(super) async fn relatives(store: &Store, persons: &BTreeSet<&String>) -> Result<Vec<Relative>, Error> {
+    if persons.is_empty() {
+        return Ok(Vec::new());
+    }
+    let sql = "WITH asked AS (SELECT value ->> 0 AS id FROM {rows}), \
+               same AS (SELECT id, id AS k FROM asked UNION SELECT a.id, r.old_key FROM asked a CROSS JOIN person_redirect r WHERE r.new_key = a.id) \
+               SELECT s.id, own.relation, COALESCE((SELECT r.new_key FROM person_redirect r WHERE r.old_key = m.person_key), m.person_key), \
+               m.relation FROM same s CROSS JOIN household_member own CROSS JOIN household_member m \
+               WHERE own.person_key = s.k AND m.source_id = own.source_id";
+    let rows = store.read(sql, &[Arg::rows(persons)]).await?;
+    let relative = |row: &db::Row| {
+        let [person, relation, relative, relatives_relation] = [0, 1, 2, 3].map(|column| row.text(column));
+        Relative { person, relation, relative, relatives_relation }
+    };
+    Ok(rows.iter().map(relative).collect())
+}

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{
     BAD_CONDITION, BAD_RULE, CONDITION_FAILED,
+    resident::RESIDENT,
     rule_lint::{self, FIELDS_DOC_HINT},
 };
 use errors::Fault;
@@ -32,7 +33,7 @@ pub const BUILT_IN_FINDINGS: [&str; 7] =
     ["illegal-step", "step-skipped", "publicity-short", "unknown-state", NUMBER_NOT_USED, KEY_REUSED, "service-overdue"];
 
 /// The rules embedded in the binary. A rules folder replaces all of them.
-const BUILT_IN: [(&str, &str); 15] = [
+const BUILT_IN: [(&str, &str); 21] = [
     ("R1.toml", include_str!("../../../config/rules/R1.toml")),
     ("R2.toml", include_str!("../../../config/rules/R2.toml")),
     ("R3.toml", include_str!("../../../config/rules/R3.toml")),
@@ -48,11 +49,19 @@ const BUILT_IN: [(&str, &str); 15] = [
     ("review-death.toml", include_str!("../../../config/rules/review-death.toml")),
     ("review-wage.toml", include_str!("../../../config/rules/review-wage.toml")),
     ("review-vehicle.toml", include_str!("../../../config/rules/review-vehicle.toml")),
+    ("lead-senior.toml", include_str!("../../../config/rules/lead-senior.toml")),
+    ("lead-living.toml", include_str!("../../../config/rules/lead-living.toml")),
+    ("lead-care.toml", include_str!("../../../config/rules/lead-care.toml")),
+    ("lead-orphan.toml", include_str!("../../../config/rules/lead-orphan.toml")),
+    ("lead-medical.toml", include_str!("../../../config/rules/lead-medical.toml")),
+    ("lead-temp-aid.toml", include_str!("../../../config/rules/lead-temp-aid.toml")),
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
+    /// No violation: a person may be entitled to a benefit and does not get it.
+    Lead,
     Low,
     Medium,
     High,
@@ -85,7 +94,7 @@ pub struct RuleDefinition {
     pub note_zh: String,
     pub severity: Severity,
     pub owner: Owner,
-    /// The dataset whose records the rule evaluates and raises alerts on.
+    /// The dataset whose records the rule evaluates and raises alerts on, or `resident` to evaluate each person once.
     pub of: String,
     /// The datasets whose records serve as evidence when the condition returns just `true`.
     #[serde(default)]
@@ -139,6 +148,7 @@ impl Rule {
             vec![files::text_file::at_toml(Fault::new(BAD_RULE, error.message()).in_file(file), text, &error)]
         })?;
         let unknown = std::iter::once(&definition.of)
+            .filter(|of| *of != RESIDENT)
             .chain(&definition.evidence)
             .chain(&definition.whole)
             .find(|dataset| fields_of(dataset).is_none());
@@ -188,6 +198,11 @@ impl Rule {
             fields,
             FIELDS_DOC_HINT,
         ))
+    }
+
+    /// Returns whether the rule evaluates persons instead of records.
+    pub fn is_about_residents(&self) -> bool {
+        self.definition.of == RESIDENT
     }
 
     /// Compiles the condition now, so that benchmarks exclude the compile time.

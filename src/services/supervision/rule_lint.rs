@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::BAD_RULE;
+use super::{
+    BAD_RULE,
+    resident::{self, RESIDENT},
+};
 use errors::Fault;
 use mapping::names::{ANY, InputUse, mentions};
 use model::{china::codes::CodeLists, event::Dataset, schema::SchemaRegistry};
@@ -17,7 +20,9 @@ pub(super) const FIELDS_DOC_HINT: &str = "docs/supervision.md lists the datasets
 const ADDED: [&str; 11] =
     ["id", "system", "division", "deleted", "deleted_on", "own", "member", "covered", "account", "household", "certificates"];
 /// The fields that the hub adds to the facts of one dataset.
-const ADDED_TO: [(&str, &str); 10] = [
+const ADDED_TO: [(&str, &str); 12] = [
+    ("person", "disability_grade"),
+    ("welfare-entitlement", "disability_grade"),
     ("assistance-case", "cared_from"),
     ("assistance-case", "gave_until"),
     ("assistance-case", "granted"),
@@ -77,10 +82,13 @@ fn warning(mention: &InputUse, of: &str, registry: &SchemaRegistry) -> Option<Fa
 
 fn resolve_path<'a>(path: &[&'a str], of: &'a str) -> PathTarget<'a> {
     match *path {
+        ["fact", name, ..] if of == RESIDENT && name != ANY && !resident::FIELDS.contains(&name) => {
+            PathTarget::Unknown(of, name, resident::FIELDS.to_vec())
+        }
         ["fact", ref rest @ ..] => within(of, rest),
         ["facts", dataset, ANY, ref rest @ ..] => within(dataset, rest),
-        [] | ["facts" | "person" | ANY, ..] => PathTarget::Any,
-        [name, ..] => PathTarget::Unknown(".", name, vec!["fact", "facts", "person"]),
+        [] | ["facts" | "person" | "today" | ANY, ..] => PathTarget::Any,
+        [name, ..] => PathTarget::Unknown(".", name, vec!["fact", "facts", "person", "today"]),
     }
 }
 

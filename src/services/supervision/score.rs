@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::BAD_TRUTH;
 use errors::Fault;
+use identity::index::StoreIndex;
 use model::china::{keyed_hash::KeyedHash, resident_id::has_identity_number, text};
 use versions::facts::alert::Alert;
 
@@ -67,8 +68,30 @@ pub fn score(alerts: &[Alert], province: &Path, hash: &KeyedHash) -> Result<Vec<
     Ok(rules.into_iter().map(of).collect())
 }
 
-/// Reads the four zero-based `columns` of every row in a ground truth CSV file that the simulator wrote.
-fn read(path: &Path, columns: [usize; 4]) -> Result<Vec<[String; 4]>, Fault> {
+/// Measures the precision and recall of the lead rules, by comparing `leads` with the persons in `truth/leads.csv` of the
+/// simulation folder `province`. Returns no scores for a province without that file.
+///
+/// # Errors
+/// The ground truth cannot be read, or the database failed.
+pub async fn score_leads(leads: &[Alert], province: &Path, index: &StoreIndex) -> Result<Vec<RuleScore>, Fault> {
+    let path = province.join("truth/leads.csv");
+    if !path.exists() {
+        return Ok(Vec::new());
+    }
+    let mut planted: BTreeMap<String, Vec<String>> = leads.iter().map(|lead| (lead.rule.clone(), Vec::new())).collect();
+    for [rule, person, number] in read(&path, [0, 1, 2])? {
+        let key = index.by_number(&number).await.map_err(|error| error.fault())?;
+        planted.entry(rule).or_default().push(key.map_or_else(|| format!("person {person}"), |key| key.as_str().to_owned()));
+    }
+    let score = |(rule, persons): (&String, &Vec<String>)| {
+        let found = leads.iter().filter(|lead| lead.rule == *rule).map(|lead| lead.person_key.as_str());
+        measure(rule, &persons.iter().map(String::as_str).collect(), &found.collect())
+    };
+    Ok(planted.iter().map(score).collect())
+}
+
+/// Reads the zero-based `columns` of every row in a ground truth CSV file that the simulator wrote.
+fn read<const N: usize>(path: &Path, columns: [usize; N]) -> Result<Vec<[String; N]>, Fault> {
     let unreadable = |reason: String| {
         let fault =
             Fault::new(BAD_TRUTH, format!("the ground truth cannot be read: {reason}")).in_file(path.display().to_string());

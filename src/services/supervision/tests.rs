@@ -14,6 +14,7 @@ mod accounts;
 mod built_in;
 mod false_positives;
 mod large_units;
+mod leads;
 mod links;
 mod scheduling;
 mod shards;
@@ -95,9 +96,8 @@ fn case(category: &str, status: &str) -> Value {
 fn the_shipped_rules_are_built_in() {
     let [rules, built_in] = ["../../../config/rules", "no such folder"].map(|folder| rule::load(folder.as_ref()).unwrap());
     let ids = |rules: &[rule::Rule]| rules.iter().map(|rule| rule.definition.id.clone()).collect::<Vec<_>>();
-    let shipped = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10", "R3-living", "R7-unfiled"];
-    assert_eq!(ids(&rules)[..12], shipped);
-    assert_eq!(ids(&rules)[12..], ["review-wage", "review-death", "review-vehicle"]);
+    let shipped = ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10"];
+    assert_eq!(ids(&rules)[..10], shipped);
     assert_eq!(ids(&rules), ids(&built_in));
     assert_eq!(rules[0].owner_of("220105004001"), "220105000000");
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
+use super::resident::Resident;
 use model::china::residence::{self, HouseholdRecord};
 
 /// Maximum number of facts evaluated for one person.
@@ -53,6 +54,8 @@ pub(super) struct PersonFacts {
     pub uncovered: FxHashSet<String>,
     /// Number of facts dropped because they exceed the per-person limit.
     pub left_over: usize,
+    /// Set if the person lives in the province and a rule evaluates residents.
+    pub resident: Option<Resident>,
 }
 
 /// A value that records share: its kind (such as household or account) and the value itself.
@@ -107,7 +110,7 @@ pub(super) fn unit(
     };
     let uncovered = order.iter().map(|(index, _)| &*facts[*index]).filter(left_out);
     let uncovered = uncovered.filter_map(|fact| fact.body["household"].as_str().map(str::to_owned)).collect();
-    PersonFacts { person, facts: order.iter().map(relation).collect(), uncovered, left_over }
+    PersonFacts { person, facts: order.iter().map(relation).collect(), uncovered, left_over, resident: None }
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::rule::{Rule, SharingKey};
 use errors::Fault;
 use mapping::ConditionInput;
+use model::clock;
 
 /// Datasets with up to this many records are not sampled, so that an ordinary person's alerts list all their evidence.
 const SAMPLING_THRESHOLD: usize = 32;
@@ -31,6 +32,7 @@ impl<'a> ConditionFacts<'a> {
     pub fn input_for(&mut self, rule: &Rule, person: &str, fact: &Value) -> Result<&ConditionInput, Fault> {
         if !self.input.has(&["person"]) {
             self.input.put(&["person"], &json!(person))?;
+            self.input.put(&["today"], &json!(clock::iso_date(clock::today())))?;
             self.input.put(&["facts"], &json!({}))?;
         }
         for (dataset, facts) in &self.by_dataset {

@@ -19,6 +19,7 @@ pub mod benefits;
 pub mod calendar;
 pub mod error;
 pub mod faults;
+pub mod leads;
 pub mod names;
 pub mod numbers;
 pub mod places;
@@ -67,6 +68,9 @@ pub async fn write(options: &Options, progress: &(dyn Fn(u64) + Send + Sync)) ->
     let mut reported = 0;
     for family in population::Population::new(&places, options.seed, options.persons, options.today) {
         truth.next_family();
+        for (rule, person) in leads::of_family(options.seed, &family, options.today) {
+            truth.lead(rule, &person.who)?;
+        }
         for system in &mut systems {
             system.family(&family, &mut truth).await?;
         }

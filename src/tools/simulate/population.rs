@@ -10,6 +10,7 @@ use time::Date;
 use super::banks::{self, Bank};
 use super::benefits::{self, Dibao, SeniorBenefit};
 use super::calendar;
+use super::leads;
 use super::names::{self, Ethnicity};
 use super::numbers;
 use super::places::{Geography, Locality};
@@ -112,7 +113,9 @@ impl<'a> Population<'a> {
             members.push(person);
         }
         let dibao = benefits::dibao(place, members.len(), members.first().and_then(|head| head.died), self.today, &mut random);
-        Family { no: self.families, place, members, dibao }
+        let mut family = Family { no: self.families, place, members, dibao };
+        leads::plant(self.seed, &mut family, self.today);
+        family
     }
 
     fn person(&mut self, role: &Role, place: Locality, family: &[Person], random: &mut Random) -> Person {

@@ -2,6 +2,7 @@
 //! - `persons.csv` has a line for each appearance of a person in a row.
 //! - `faults.csv` has a line for each planted defect.
 //! - `alerts.csv` has a line for each alert that a supervision rule must raise.
+//! - `leads.csv` has a line for each person who is entitled to a benefit and does not get it.
 //! - `handovers.csv` has a line for each request that belongs to the same matter as a request on another platform.
 //! - `summary.json` has the counts. It is written last, so an export without it is incomplete.
 //!
@@ -102,6 +103,7 @@ pub struct GroundTruth {
     persons: csv::Writer<BufWriter<File>>,
     faults: csv::Writer<BufWriter<File>>,
     alerts: csv::Writer<BufWriter<File>>,
+    leads: csv::Writer<BufWriter<File>>,
     handovers: csv::Writer<BufWriter<File>>,
     systems: BTreeMap<&'static str, SystemSummary>,
     /// Facts about the current family that earlier systems have exported. They determine what the rules can detect.
@@ -122,8 +124,9 @@ impl GroundTruth {
         )?;
         let faults = table(&folder.join("faults.csv"), &["system", "object", "file", "row", "key", "parent", "kind", "outcome"])?;
         let alerts = table(&folder.join("alerts.csv"), &["rule", "person", "system", "object", "key"])?;
+        let leads = table(&folder.join("leads.csv"), &["rule", "person", "number"])?;
         let handovers = table(&folder.join("handovers.csv"), &["system", "key", "origin_system", "origin_key", "link"])?;
-        Ok(Self { folder, persons, faults, alerts, handovers, systems: BTreeMap::new(), shared_facts: BTreeMap::new() })
+        Ok(Self { folder, persons, faults, alerts, leads, handovers, systems: BTreeMap::new(), shared_facts: BTreeMap::new() })
     }
 
     /// Forgets the notes that `share_fact` stored about the previous family. Call it before generating each family.
@@ -228,6 +231,14 @@ impl GroundTruth {
         self.alerts.write_record(line).map_err(|error| self.write_error(error))
     }
 
+    /// Adds a line to `leads.csv` saying that the lead `rule` should find `who`.
+    ///
+    /// # Errors
+    /// The ground truth cannot be written.
+    pub fn lead(&mut self, rule: &str, who: &TrueIdentity) -> Result<(), Error> {
+        self.leads.write_record([rule, &who.no.to_string(), &who.number]).map_err(|error| self.write_error(error))
+    }
+
     /// Adds a line to `handovers.csv` saying that the service request `key` in `system` repeats the request `number` in the
     /// system `origin`. `link` is `stated` if the request quotes that number, and otherwise `derived`.
     ///
@@ -243,7 +254,7 @@ impl GroundTruth {
     /// # Errors
     /// A file cannot be written.
     pub fn finish(mut self, persons: u64, seed: u64, today: String) -> Result<Summary, Error> {
-        for table in [&mut self.persons, &mut self.faults, &mut self.alerts, &mut self.handovers] {
+        for table in [&mut self.persons, &mut self.faults, &mut self.alerts, &mut self.leads, &mut self.handovers] {
             table.flush().map_err(Error::file(&self.folder))?;
         }
         let summary = Summary { persons, seed, today, systems: self.systems };

@@ -22,6 +22,13 @@ pub fn each_rule_finds_what_was_planted_and_nothing_else(data: &Path) {
     let alerts = json(data, &["supervise", "alerts", "--state", "open", "-o", "json"]);
     let scores = json(data, &["supervise", "score", "--truth", data.join("province").to_str().unwrap(), "-o", "json"]);
     let (alerts, scores) = (alerts.as_array().unwrap(), scores.as_array().unwrap());
+    let (leads, scores): (Vec<_>, Vec<_>) = scores.iter().partition(|score| score["rule"].as_str().unwrap().starts_with("lead-"));
+    let sum = |field: &str| leads.iter().map(|score| score[field].as_f64().unwrap()).sum::<f64>();
+    // Rejected source rows hide some planted persons, and some benefits of others.
+    assert!(sum("planted") > 0.0 && sum("right") >= 0.8 * sum("planted") && sum("right") >= 0.7 * sum("found"), "{leads:?}");
+    let listed = json(data, &["supervise", "leads", "--state", "open", "-o", "json"]);
+    assert_eq!(listed.as_array().unwrap().len() as u64, sum("found") as u64);
+    assert!(alerts.iter().all(|alert| alert["severity"] != "lead"));
     let rules: Vec<&str> = scores.iter().map(|score| score["rule"].as_str().unwrap()).collect();
     assert_eq!(rules, ["R1", "R2", "R3", "R4", "R5", "R6", "R7", "R8", "R9", "R10"]);
     for score in scores {

@@ -87,7 +87,11 @@ pub(super) async fn mailboxes(hub: &Hub) {
 
 pub(super) async fn count_alerts(hub: &Hub) {
     let Ok(counts) = alert::open_by_rule(&hub.store).await else { return };
-    record::alerts_open(counts.iter().map(|(rule, count)| (rule.as_str(), u64::try_from(*count).unwrap_or_default())));
+    let Ok(lead_rules) = alert::lead_rules(&hub.store, counts.iter().map(|(rule, _)| rule).collect()).await else { return };
+    let counts = || counts.iter().map(|(rule, count)| (rule.as_str(), u64::try_from(*count).unwrap_or_default()));
+    let is_lead = |rule: &str| lead_rules.iter().any(|lead| lead == rule);
+    record::alerts_open(counts().filter(|(rule, _)| !is_lead(rule)));
+    record::leads_open(counts().filter(|(rule, _)| is_lead(rule)));
 }
 
 pub(super) async fn count_dead_letters(hub: &Hub) {

@@ -27,6 +27,7 @@ fn record_all_metrics(system: &System, subscription: &SubscriptionId) {
     person_index(1);
     books_gap(2, 1);
     alerts_open([("R1", 2)].into_iter());
+    leads_open([("lead-senior", 1)].into_iter());
     replayed(Stage::Route, 1);
     redelivered(Stage::Deliver, 4);
     batch_repeated(Stage::Route);

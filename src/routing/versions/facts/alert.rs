@@ -9,9 +9,9 @@ use db::{Error, Tx};
 use model::{china::workday, clock, event::unlike_numbers};
 
 pub use crate::repository::facts::{
-    Alert, AlertCount, AlertFilter as Filter, NEW_CAUSE, NUMBER_NOT_USED, alert_counts as counts, list_alerts as list,
-    mark_alerts_gone as mark_gone, open_alerts_by_division as by_division, open_alerts_by_rule as open_by_rule,
-    prepare_reopening, resolve_unmatched_id_alerts,
+    Alert, AlertCount, AlertFilter as Filter, LEAD, NEW_CAUSE, NUMBER_NOT_USED, alert_counts as counts, lead_rules,
+    list_alerts as list, mark_alerts_gone as mark_gone, open_alerts_by_division as by_division,
+    open_alerts_by_rule as open_by_rule, prepare_reopening, resolve_unmatched_id_alerts,
 };
 
 /// Derives a supervision alert's id by hashing its rule and the id of its record, so that repeated findings give one alert.

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use model::{clock, event::Event};
 
 /// The stored fields by dataset, as listed in the manual's supervision page. No other fields are kept.
-pub const FIELDS: [(&str, &[&str]); 13] = [
+pub const FIELDS: [(&str, &[&str]); 14] = [
     (
         "assistance-case",
         &[
@@ -30,15 +30,16 @@ pub const FIELDS: [(&str, &[&str]); 13] = [
     ),
     ("assistance-payment", &["purpose", "period", "amount", "status", "payee_name", "case_no", "return_code"]),
     ("funeral-record", &["died_on", "cremated_at", "unidentified"]),
-    ("welfare-entitlement", &["kind", "status", "person_name", "amount_month", "from_month", "to_month"]),
+    ("welfare-entitlement", &["kind", "status", "status_reason", "person_name", "amount_month", "from_month", "to_month"]),
     ("marriage-registration", &["business", "registered_at", "cancelled"]),
-    ("medical-settlement", &["category", "service", "admit_date", "settled_at", "status", "reverses", "aid_pay"]),
+    ("medical-settlement", &["category", "service", "admit_date", "settled_at", "status", "reverses", "aid_pay", "personal_pay"]),
     ("disclosure-notice", &["kind", "from_date", "to_date"]),
     ("oversight-filing", &["kind", "relation", "filed_on", "status"]),
     ("social-organization", &["uscc", "type", "division_code", "old_reg_no"]),
     ("complaint", &["category", "status", "assigned_to", "target"]),
     ("household", &["hukou_type", "member_count", "members"]),
     ("asset-query", &["kinds", "outcome", "as_of", "answered_at"]),
+    ("person", &["health", "alive", "residence_division"]),
     // For the settlement API: which institutions are under contract.
     ("institution", &["type", "division_code", "designated", "contract_from", "contract_to", "status"]),
 ];
@@ -79,6 +80,13 @@ pub(super) fn derived_field(event: &Event) -> Option<(&'static str, Cow<'_, Valu
         }
         _ => None,
     }
+}
+
+/// Returns the field `disability_grade` of a person or an entitlement that states a disability certificate. The grade is the
+/// 20th character of the certificate's number, which is not stored.
+pub(super) fn disability_grade(record: &Value) -> Option<(&'static str, Cow<'_, Value>)> {
+    let certificate = record["disability_no"].as_str().or_else(|| record["basis"]["disability_no"].as_str())?;
+    Some(("disability_grade", Cow::Owned(certificate.get(19..20)?.into())))
 }
 
 /// Returns the event's date as `yyyy-mm-dd`, or today if that date is in the future, so that a mistyped year cannot extend a

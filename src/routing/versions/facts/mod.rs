@@ -37,7 +37,7 @@ impl Fact {
         let fields = fields_of(event.dataset_name())?;
         let record = &event.data.record;
         let present = fields.iter().filter_map(|field| Some((*field, field::reduce_field(field, record.get(*field)?))));
-        let body: BTreeMap<&str, _> = present.chain(field::derived_field(event)).collect();
+        let body: BTreeMap<&str, _> = present.chain(field::derived_field(event)).chain(field::disability_grade(record)).collect();
         // A payment requires an account, so sources write zeros or dashes when there is none.
         let account = record["account_no"].as_str().filter(|account| account.contains(|c: char| !matches!(c, '0' | '-')));
         let hyphenated = account.filter(|account| account.contains('-'));

@@ -93,6 +93,8 @@ pub struct AlertFilter {
     pub division: String,
     /// Excludes alerts owned by the prefecture or province above the division, unless they were delegated to it.
     pub is_own_work: bool,
+    /// Selects leads instead of violations.
+    pub leads: bool,
 }
 
 /// A column by which alerts can be sorted. The caller supplies the order of its values.
@@ -149,6 +151,8 @@ impl AlertFilter {
         if !self.rule.is_empty() {
             all.push(format!("alert.rule = {}", add(&self.rule)));
         }
+        // `|| ''` keeps the planner on the index that it would choose without this test.
+        all.push(format!("alert.severity || '' {} 'lead'", if self.leads { "=" } else { "<>" }));
         let digits = &self.division;
         // An alert delegated to a township is always from that township's county.
         let county = digits.get(.."220101".len());
@@ -385,7 +389,7 @@ impl AlertFilter {
         let found = found.within(&self.division);
         let (condition, mut args) = self.condition(false);
         // `$2` is the state in both conditions.
-        let (state, _) = Self { state: self.state.clone(), ..Self::default() }.condition(false);
+        let (state, _) = Self { state: self.state.clone(), leads: self.leads, ..Self::default() }.condition(false);
         // Only SQLite needs the hint, because it prefers scanning an index that covers the ID. With the hint, PostgreSQL
         // would sort all matches, and with a division filter both would read other divisions' rows.
         let by_rule = backend == Backend::Sqlite && self.division.is_empty();

@@ -492,6 +492,7 @@ pub(crate) async fn upsert_alerts(tx: &mut Tx, alerts: &[(&Alert, String)], at: 
          value ->> 8, value ->> 9, value ->> 10, value ->> 11, CAST(value ->> 12 AS BIGINT), CAST(value ->> 13 AS BIGINT), \
          CAST(value ->> 13 AS BIGINT), '', value ->> 14 FROM {rows} WHERE true \
          ON CONFLICT (id) DO UPDATE SET event_id = excluded.event_id, evidence = excluded.evidence, amount = excluded.amount, \
+         object_id = excluded.object_id, dataset = excluded.dataset, system = excluded.system, subject = excluded.subject, \
          due_on = CASE WHEN alert.severity <> excluded.severity THEN excluded.due_on WHEN alert.state <> 'gone' THEN alert.due_on \
          WHEN alert.event_id = excluded.event_id AND alert.evidence = excluded.evidence AND EXISTS (SELECT 1 FROM identity_event s \
            CROSS JOIN identity_event u WHERE (s.person_key = alert.person_key OR s.other_key = alert.person_key) \
@@ -523,6 +524,10 @@ pub async fn mark_alerts_gone(tx: &mut Tx, ids: &[String]) -> Result<(), Error> 
 
 /// The rule id of the router's alert for a record whose ID number does not lead to its person.
 pub const NUMBER_NOT_USED: &str = "number-not-used";
+
+/// The severity of a lead: an alert about a person who may be entitled to a benefit and does not get it. Leads are no
+/// violations, so they are listed and counted separately.
+pub const LEAD: &str = "lead";
 
 /// Marks the open `number-not-used` alerts of the records `objects` as `gone` (cause has disappeared) where they no longer
 /// apply. Such an alert says that a resident ID number does not identify its person. It ends if the record was deleted, its
@@ -807,6 +812,8 @@ pub struct AlertFilter {
     pub state: Option<String>,
     /// A prefix of the division code.
     pub division: Option<String>,
+    /// Selects leads instead of violations.
+    pub leads: bool,
     pub limit: i64,
 }
 
@@ -817,9 +824,16 @@ pub struct AlertFilter {
 pub async fn list_alerts(store: &Store, filter: &AlertFilter) -> Result<Vec<Alert>, Error> {
     let sql = "SELECT id, rule, severity, owner, state, person_key, dataset, system, subject, division, object_id, event_id, evidence, \
                amount, at, reason FROM alert WHERE ($1 = '' OR rule = $1) AND ($2 = '' OR state = $2) \
-               AND ($3 = '' OR substr(division, 1, length($3)) = $3) ORDER BY at DESC, id LIMIT $4";
+               AND ($3 = '' OR substr(division, 1, length($3)) = $3) AND (severity = 'lead') = (CAST($5 AS BIGINT) = 1) \
+               ORDER BY at DESC, id LIMIT $4";
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    let args = [text(&filter.rule).into(), text(&filter.state).into(), text(&filter.division).into(), filter.limit.into()];
+    let args = [
+        text(&filter.rule).into(),
+        text(&filter.state).into(),
+        text(&filter.division).into(),
+        filter.limit.into(),
+        i64::from(filter.leads).into(),
+    ];
     Ok(store.read(sql, &args).await?.iter().map(read_alert).collect())
 }
 
@@ -882,12 +896,31 @@ pub async fn open_alerts_by_rule(store: &Store) -> Result<Vec<(String, i64)>, Er
     Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
-/// Counts the open alerts per division.
+/// Returns those of `rules` that have raised leads.
+///
+/// # Errors
+/// The database failed.
+pub async fn lead_rules(store: &Store, rules: Rows) -> Result<Vec<String>, Error> {
+    let sql = "SELECT value ->> 0 FROM {rows} WHERE EXISTS (SELECT 1 FROM alert \
+               WHERE state IN ('open', 'closed', 'suppressed', 'gone') AND rule = value ->> 0 AND severity = 'lead')";
+    Ok(store.read(sql, &[rules.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns the ids of the records on which `rule` has an open alert.
+///
+/// # Errors
+/// The database failed.
+pub async fn objects_with_open_alerts(store: &Store, rule: &str) -> Result<Vec<String>, Error> {
+    let sql = "SELECT object_id FROM alert WHERE state = 'open' AND rule = $1";
+    Ok(store.read(sql, &[rule.into()]).await?.iter().map(|row| row.text(0)).collect())
+}
+
+/// Counts the open alerts per division, without leads.
 ///
 /// # Errors
 /// The database failed.
 pub async fn open_alerts_by_division(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
-    let sql = "SELECT division, COUNT(*) FROM alert WHERE state = 'open' GROUP BY division";
+    let sql = "SELECT division, COUNT(*) FROM alert WHERE state = 'open' AND severity <> 'lead' GROUP BY division";
     Ok(store.read(sql, &[]).await?.iter().map(|row| (row.text(0), row.int(1))).collect())
 }
 
@@ -1088,7 +1121,8 @@ pub struct DelegatedAlerts {
 /// # Errors
 /// The database failed.
 pub async fn open_delegated_alerts(store: &Store) -> Result<Vec<DelegatedAlerts>, Error> {
-    let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' GROUP BY division, handed";
+    let sql = "SELECT division, handed, COUNT(*) FROM alert WHERE state = 'open' AND handed <> '' AND severity <> 'lead' \
+               GROUP BY division, handed";
     let rows = store.read(sql, &[]).await?;
     Ok(rows.iter().map(|row| DelegatedAlerts { division: row.text(0), delegated_to: row.text(1), count: row.int(2) }).collect())
 }
@@ -1146,7 +1180,7 @@ pub async fn alert_divisions(store: &Store, id: &str) -> Result<Option<AlertDivi
 /// # Errors
 /// The database failed.
 pub async fn new_alerts_by_day(store: &Store, since: i64, division: &str) -> Result<BTreeMap<i64, i64>, Error> {
-    let sql = "SELECT (at + 28800000) / 86400000 AS day, COUNT(*) FROM alert WHERE at >= $1 \
+    let sql = "SELECT (at + 28800000) / 86400000 AS day, COUNT(*) FROM alert WHERE at >= $1 AND severity <> 'lead' \
                AND ($2 = '' OR substr(division, 1, length($2)) = $2) GROUP BY (at + 28800000) / 86400000";
     let rows = store.read(sql, &[since.into(), division.into()]).await?;
     Ok(rows.iter().map(|row| (row.int(0), row.int(1))).collect())
@@ -1242,7 +1276,7 @@ pub async fn newest_facts_of_persons(store: &Store, person_keys: &str, limit: i6
                ROW_NUMBER() OVER (PARTITION BY dataset ORDER BY at DESC, object_id) AS nth FROM \
                (SELECT DISTINCT f.object_id, f.dataset, f.system, f.event_id, f.body, f.at, f.division FROM fact_link l \
                JOIN fact f ON f.object_id = l.object_id WHERE l.kind = 'person' AND l.gone = 0 AND f.deleted = 0 \
-               AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC, object_id LIMIT $2";
+               AND f.dataset <> 'person' AND l.value IN (SELECT value ->> 0 FROM {rows})) AS own) AS ranked ORDER BY nth, at DESC, object_id LIMIT $2";
     let rows = store.read(sql, &[person_keys.into(), limit.into()]).await?;
     Ok(rows
         .iter()

@@ -13,7 +13,7 @@ use crate::{
     Error,
     calendar::{Month, days_before, moment},
     faults::{self, DefectKind, RecordedPerson, RecordingQuirks},
-    numbers,
+    leads, numbers,
     places::Geography,
     population::{Family, Person},
     random::Random,
@@ -132,10 +132,11 @@ impl SimulatedSystem for DisabilitySubsidy {
         for person in &family.members {
             let Some(disability) = status::disability(seed, person) else { continue };
             let mut random = Random::new(seed, SLUG, person.who.no);
-            if poor {
+            let missed = leads::missed_subsidy(seed, family, person);
+            if poor && missed != Some("DL") {
                 self.subsidy(person, &disability, "DL", &mut random, false, truth)?;
             }
-            if disability.grade <= 2 && !has_tekun {
+            if disability.grade <= 2 && !has_tekun && missed != Some("DC") {
                 self.subsidy(person, &disability, "DC", &mut random, false, truth)?;
             }
         }

@@ -12,6 +12,7 @@ use crate::{
     Error,
     calendar::{compact, days_before, moment, working_hour},
     faults::{self, DefectKind, RecordedPerson, RecordingQuirks},
+    leads::{self, Hardship},
     places::Geography,
     population::{Family, Person},
     random::Random,
@@ -26,6 +27,8 @@ const SETTLE: &str = "querySettle";
 const HOSPITAL: &str = "queryHospital";
 /// Number of designated hospitals per county.
 const HOSPITALS: u64 = 4;
+/// The category of a patient whose family is impoverished by illness.
+const IMPOVERISHED: &str = "06";
 const QUIRKS: RecordingQuirks = RecordingQuirks { missing: 0, lower_case_x: true, gbk: true, padded_names: false };
 /// Rate per 10,000 entitled persons who were in hospital in recent weeks.
 const TREATED: u64 = 1_200;
@@ -84,7 +87,7 @@ impl MedAid {
         let visit = format!("ZY{}{:08}", compact(admitted), person.who.no);
         let hospital = hospital(county, random.below(HOSPITALS));
         let stay = Stay { hospital: &hospital, visit: &visit, admitted, discharged };
-        let reversed = kind.is_none() && !planted && random.chance(300);
+        let reversed = kind.is_none() && !planted && category != IMPOVERISHED && random.chance(300);
         let flag = if reversed { "01" } else { "00" };
         self.row(person, &recorded, category, stay, "settle", bill, flag, kind, &mut random, truth)?;
         if planted {
@@ -161,7 +164,11 @@ impl SimulatedSystem for MedAid {
         let poor = family.dibao.as_ref().is_some_and(|dibao| dibao.state == "70")
             || status::rural(seed, family, today).is_some_and(|rural| rural.state == 1);
         let mut random = Random::new(seed, "in-hospital", family.no);
-        for person in family.members.iter().filter(|person| person.died.is_none()) {
+        let has_high_costs = leads::hardship(seed, family, today) == Some(Hardship::MedicalCosts);
+        if has_high_costs {
+            self.visit(&family.members[0], IMPOVERISHED, family.place.county(), false, truth)?;
+        }
+        for person in family.members.iter().skip(usize::from(has_high_costs)).filter(|person| person.died.is_none()) {
             let veteran = status::veteran(seed, person, family.place.urban, today).is_some();
             let category = match () {
                 () if has_tekun => "01",
@@ -220,10 +227,10 @@ fn hospital(county: &str, ordinal: u64) -> String {
 /// Generates a hospital bill below all caps. Medical aid pays all covered costs left after insurance for `category` 01 (tekun
 /// recipients), and 70 % of them for other categories.
 fn bill(category: &str, random: &mut Random) -> Bill {
-    let total = random.between(80_000, 1_500_000);
+    let total = if category == IMPOVERISHED { random.between(9_000_000, 15_000_000) } else { random.between(80_000, 1_500_000) };
     let in_scope = total - total / 10 - random.between(0, 9_000);
     let basic = in_scope * 55 / 100;
-    let critical = if in_scope > 1_000_000 { (in_scope - 1_000_000) / 2 } else { 0 };
+    let critical = ((in_scope - 1_000_000) / 2).clamp(0, 1_000_000);
     let base = in_scope - basic - critical;
     let aid = if category == "01" { base } else { (base * 70 + 50) / 100 };
     Bill { total, in_scope, basic, critical, aid }

@@ -10,6 +10,7 @@ use crate::{
     Error,
     calendar::{age, compact, days_before, moment, working_hour},
     faults::{self, DefectKind, RecordedPerson, RecordingQuirks},
+    leads::{self, Hardship},
     places::{Geography, Locality},
     population::{Family, Person},
     random::Random,
@@ -71,16 +72,23 @@ impl TempAid {
         Ok(Self { start, tables, rows: 0 })
     }
 
-    fn apply(&mut self, person: &Person, locality: Locality, random: &mut Random, truth: &mut GroundTruth) -> Result<(), Error> {
+    fn apply(
+        &mut self,
+        person: &Person,
+        locality: Locality,
+        is_granted: bool,
+        random: &mut Random,
+        truth: &mut GroundTruth,
+    ) -> Result<(), Error> {
         self.rows += 1;
         let key = self.rows.to_string();
         let recorded = RecordedPerson::draw(&person.who, QUIRKS, random);
         let kind = faults::plant(recorded.kind, &[DefectKind::UnknownCode, DefectKind::UnknownDivision], random);
         let applied = days_before(self.start.today, random.between(10, 360));
         let decided = days_before(applied, -random.between(2, 9));
-        let status = random.weighted(&STATES);
+        let status = if is_granted { "5" } else { random.weighted(&STATES) };
         let approved = if matches!(status, "3" | "5") { moment(decided, working_hour(random)) } else { NO_DATE.to_owned() };
-        let deleted = kind.is_none() && random.chance(150);
+        let deleted = kind.is_none() && !is_granted && random.chance(150);
         let mut row = vec![
             cell(&key),
             cell(&format!("LS{}{}{:06}", locality.county(), compact(applied), self.rows % 1_000_000)),
@@ -117,7 +125,12 @@ impl SimulatedSystem for TempAid {
         for person in &family.members {
             let eligible = age(person.who.birth, self.start.today) >= 18 && person.died.is_none();
             if eligible && random.chance(APPLIES) {
-                self.apply(person, family.place, &mut random, truth)?;
+                self.apply(person, family.place, false, &mut random, truth)?;
+            }
+        }
+        if leads::hardship(self.start.seed, family, self.start.today) == Some(Hardship::RepeatedAid) {
+            for _ in 0..2 {
+                self.apply(&family.members[0], family.place, true, &mut random, truth)?;
             }
         }
         self.tables.flush_if_full().await

@@ -19,6 +19,7 @@ use crate::{
     places::Geography,
     population::{Family, Person},
     random::Random,
+    status,
     truth::{GroundTruth, RowRef},
     write::sqlite::{Buffer, Database, cell, yuan},
 };
@@ -150,6 +151,7 @@ impl UrbanDibao {
         let relation = if short { "2" } else { person.relation };
         let years = age(person.who.birth, self.start.today);
         let (health, labour) = condition(years, random);
+        let health = if status::disability(self.start.seed, person).is_some() { "5" } else { health };
         self.buffers[MEMBERS].push(vec![
             cell(&id),
             cell(&case.id),
@@ -277,7 +279,7 @@ fn stamp(day: Date, second: i64) -> String {
 fn condition(years: i32, random: &mut Random) -> (&'static str, &'static str) {
     match years {
         ..16 => ("1", "4"),
-        16..60 => random.pick_pair(&[("1", "1"), ("2", "1"), ("3", "2"), ("4", "3"), ("5", "2")]),
+        16..60 => random.pick_pair(&[("1", "1"), ("2", "1"), ("3", "2"), ("4", "3"), ("2", "2")]),
         _ => random.pick_pair(&[("2", "4"), ("3", "4"), ("4", "3"), ("1", "4")]),
     }
 }

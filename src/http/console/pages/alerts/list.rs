@@ -28,7 +28,7 @@ const UNSORTABLE_COLUMNS: &[usize] = &[2];
 /// The style marker of a cell that still holds a person key instead of a name.
 const PERSON: &str = "person";
 
-/// Handles `GET /console/alerts?rule=…&division=…&state=…`: lists or exports alerts.
+/// Handles `GET /console/alerts?kind=…&rule=…&division=…&state=…`: lists or exports alerts, or leads.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let mut page = match build_page(&console, &viewer, &fields).await {
@@ -70,11 +70,17 @@ async fn build_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Resu
         return Err(not_found());
     }
     let (rule, state) = (fields.get("rule"), fields.non_empty("state").unwrap_or_else(|| "open".to_owned()));
-    let filter = AlertFilter { state: state.clone(), rule: rule.to_owned(), division: division.clone(), is_own_work: false };
+    let leads = fields.get("kind") == "leads";
+    let filter =
+        AlertFilter { state: state.clone(), rule: rule.to_owned(), division: division.clone(), is_own_work: false, leads };
+    let kinds = [("alerts", lang.t("监管预警", "Alerts"), !leads), ("leads", lang.t("政策找人线索", "Leads"), leads)];
+    let heading = kinds[usize::from(leads)].1;
+    let kinds = kinds.map(|(value, label, is_chosen)| (value.to_owned(), label.to_owned(), is_chosen)).to_vec();
     let (tasks, count) = select_alerts(console, viewer, &filter).await.map_err(failed)?;
     let option = |value: &str| (value.to_owned(), localized_term(lang, value), value == state);
     let states = ["open", "closed", "suppressed", "gone"].map(option).to_vec();
     let inputs = vec![
+        Input::Choice { name: "kind", label: lang.t("类别", "Kind").to_owned(), options: kinds },
         Input::Choice { name: "state", label: lang.t("状态", "State").to_owned(), options: states },
         Input::hidden("rule", rule),
         Input::hidden("division", division.as_str()),
@@ -91,19 +97,18 @@ async fn build_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Resu
         ]
     };
     let heads = lang.t("级别|预警|对象|行政区划|涉及金额（元）|期限|经办人", "grave|what|person|division|yuan|until|officer");
-    let title = if division.is_empty() {
-        lang.t("监管预警", "Alerts").to_owned()
+    let title = if division.is_empty() { heading.to_owned() } else { format!("{heading} {}", division_name(&division)) };
+    let (caption, none) = if leads {
+        (
+            lang.t("政策找人线索（按期限）", "Leads by due date"),
+            lang.t("没有这种状态的线索。", "There are no leads in this state."),
+        )
     } else {
-        format!("{} {}", lang.t("监管预警", "Alerts"), division_name(&division))
+        (lang.t("监管预警（按期限）", "Alerts by due date"), lang.t("没有这种状态的预警。", "There are no alerts in this state."))
     };
-    let none = lang.t("没有这种状态的预警。", "There are no alerts in this state.");
-    let mut page =
-        Page::new(&title).with(Form::get(lang.t("筛选", "Choose"), "/console/alerts", inputs, lang.t("查看", "Show"))).table_or(
-            lang.t("监管预警（按期限）", "Alerts by due date"),
-            &heads.split('|').collect::<Vec<_>>(),
-            tasks.iter().map(row).collect(),
-            none,
-        );
+    let mut page = Page::new(&title)
+        .with(Form::get(lang.t("筛选", "Choose"), "/console/alerts", inputs, lang.t("查看", "Show")))
+        .table_or(caption, &heads.split('|').collect::<Vec<_>>(), tasks.iter().map(row).collect(), none);
     let search_hint = lang.t("可按级别、预警、行政区划、金额、期限、经办人筛选", "filter by any column except the person");
     page = page.queried_in_database(count, UNSORTABLE_COLUMNS, search_hint);
     if !viewer.table_params.of(0).find.is_empty() && count.unwrap_or(tasks.len()) == MAX_RESULTS {
@@ -120,18 +125,18 @@ async fn build_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Resu
         return Ok(page);
     }
     let heads = [lang.t("预警", "rule"), lang.t("状态", "state"), lang.t("数量", "alerts"), lang.t("金额（元）", "yuan")];
-    Ok(page.table(lang.t("按预警类型", "By rule"), &heads, rule_total_rows(console, lang).await.map_err(failed)?))
+    Ok(page.table(lang.t("按预警类型", "By rule"), &heads, rule_total_rows(console, lang, leads).await.map_err(failed)?))
 }
 
 /// Builds the table rows with the alert count and amount per rule and state.
-async fn rule_total_rows(console: &Console, lang: Lang) -> Result<Vec<Vec<Cell>>, db::Error> {
+async fn rule_total_rows(console: &Console, lang: Lang, leads: bool) -> Result<Vec<Vec<Cell>>, db::Error> {
     let mut counts: BTreeMap<(String, String), (i64, i64)> = BTreeMap::new();
-    for sum in console.sums(&AlertFilter::default()).await? {
+    for sum in console.sums(&AlertFilter { leads, ..AlertFilter::default() }).await? {
         let count = counts.entry((sum.rule, sum.state)).or_default();
         *count = (count.0 + sum.alerts, count.1 + sum.amount);
     }
     let row = |((rule, state), (count, fen)): ((String, String), (i64, i64))| {
-        let href = format!("/console/alerts?rule={rule}&state={state}");
+        let href = format!("/console/alerts?rule={rule}&state={state}{}", if leads { "&kind=leads" } else { "" });
         vec![
             Cell::link(console.rule(lang, &rule), href),
             localized_term(lang, &state).into(),
