@@ -118,7 +118,7 @@ impl Engine {
             return Verdict::Apart;
         }
         let sure = score.bits >= link && score.person >= decide.person && !(score.weak_evidence && score.bits < decide.alone);
-        match sure && !score.vetoed && !score.housed_together && !score.lacks_required {
+        match sure && score.veto.is_none() && !score.housed_together && !score.lacks_required {
             true => Verdict::Link,
             // Do not ask for a review just because two persons live together, or share a birth date with different names or
             // sexes.

@@ -99,8 +99,8 @@ fn swapped_name_parts_without_a_birth_date_are_vetoed() {
     let scorer = &clusters.engine.scorer;
     let record = |name: &str, born: &str| Record::of(&scorer.rules, &raw("", [name, "", born, "男", HOME, "14005802577"]).texts);
     let father = record("库尔班·卡德尔", "1949-09-27");
-    assert!(scorer.score(&record("卡德尔·库尔班", ""), &father, true).vetoed);
-    assert!(!scorer.score(&record("卡德尔·库尔班", "1949-09-27"), &father, true).vetoed);
+    assert!(scorer.score(&record("卡德尔·库尔班", ""), &father, true).veto.is_some());
+    assert!(scorer.score(&record("卡德尔·库尔班", "1949-09-27"), &father, true).veto.is_none());
 }
 
 #[test]
@@ -378,7 +378,7 @@ fn placeholder_date_does_not_hide_a_different_birth_date() {
         }
         profile
     });
-    assert!(scorer.score(&one, &other, true).vetoed);
+    assert!(scorer.score(&one, &other, true).veto.is_some());
 }
 
 #[test]

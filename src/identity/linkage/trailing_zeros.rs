@@ -89,7 +89,7 @@ impl Scorer {
     /// has a veto.
     pub(super) fn shared_zero_number(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<u64> {
         let level = self.number.and_then(|index| score.levels[index]);
-        if level != Some(TWO_EDITS) || score.vetoed || score.other_veto {
+        if level != Some(TWO_EDITS) || score.veto.is_some() || score.other_veto {
             return None;
         }
         let number = untruncated_number(&self.rules, one)?;

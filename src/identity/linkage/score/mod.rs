@@ -28,8 +28,8 @@ pub struct Score {
     /// Similarity level by field. `None` where nothing can be compared.
     pub levels: [Option<Level>; MAX_FIELDS],
     pub by_field: [f32; MAX_FIELDS],
-    /// A veto applies, so only an equal ID number can link the pair.
-    pub vetoed: bool,
+    /// The name of the first veto that applies. Only an equal ID number can then link the pair.
+    pub veto: Option<&'static str>,
     /// A veto applies that comes from a field other than the ID number.
     pub other_veto: bool,
     /// The pair has no birth date to compare and shares only a collective address. That never links, but it marks a possible

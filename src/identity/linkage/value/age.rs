@@ -1,33 +1,10 @@
 //! Parses a child's age entered in the birth date field, as hospital wards do: `3天`, `1岁3个月`, `新生儿`.
 
-use super::{PartialDate, half_width};
+use super::{PartialDate, half_width, words::WORDS};
 use model::clock;
 
 /// Minimum age difference between a mother and her child, in years.
 pub const GENERATION: u16 = 14;
-
-/// Age units with their count per year. Longer spellings come first.
-const UNITS: [(&str, u32); 17] = [
-    ("周岁", 1),
-    ("岁", 1),
-    ("歲", 1),
-    ("y", 1),
-    ("个月", 12),
-    ("個月", 12),
-    ("月龄", 12),
-    ("月", 12),
-    ("m", 12),
-    ("周", 52),
-    ("w", 52),
-    ("日龄", 365),
-    ("天", 365),
-    ("d", 365),
-    ("小时", 8_760),
-    ("h", 8_760),
-    ("分钟", 525_600),
-];
-/// Words for an age below one year.
-const OF_INFANTS: [&str; 6] = ["新生儿", "新生", "刚出生", "满月", "未满月", "半岁"];
 
 /// Converts a child's age in `text` to a birth year, counting back from today. The date of writing is unknown, so the year only
 /// serves to distinguish a child from its mother.
@@ -43,14 +20,15 @@ pub fn year_of_child(text: &str, born_by_number: Option<PartialDate>) -> Option<
 /// Returns the age in whole years if the string is only an age. `3月5日` and `05-8月` are partial dates, not ages.
 fn years(text: &str) -> Option<u16> {
     let text: String = text.chars().map(|c| half_width(c).to_ascii_lowercase()).filter(|c| !" 零余多".contains(*c)).collect();
-    if OF_INFANTS.contains(&text.as_str()) {
+    if WORDS.ages.infants.contains(&text) {
         return Some(0);
     }
     let (mut rest, mut years) = (text.as_str(), None);
     while !rest.is_empty() && rest != "半" {
         let (count, behind) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
-        let (unit, in_year) = UNITS.iter().find(|(unit, _)| behind.starts_with(unit))?;
-        years = years.or(Some(count.parse::<u32>().ok()? / in_year));
+        let (unit, in_year) = WORDS.ages.unit_at(behind)?;
+        let is_nominal = WORDS.ages.nominal_years.iter().any(|nominal| nominal == unit);
+        years = years.or(Some(count.parse::<u32>().ok()?.saturating_sub(is_nominal.into()) / in_year));
         rest = &behind[unit.len()..];
     }
     u16::try_from(years?).ok()
@@ -68,8 +46,9 @@ mod tests {
 
     #[test]
     fn parses_ages_and_rejects_other_text() {
-        let ages = ["3天", "12小时", "1月零5天", "３个月", "2周", "3D", "新生儿", "18个月", "1岁3个月", "2岁半", "5周岁"];
-        assert_eq!(ages.map(years), [0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 5].map(Some));
+        let ages =
+            ["3天", "12小时", "1月零5天", "３个月", "2周", "3D", "新生儿", "18个月", "1岁3个月", "2岁半", "5周岁", "5虚岁"];
+        assert_eq!(ages.map(years), [0, 0, 0, 0, 0, 0, 0, 1, 1, 2, 5, 4].map(Some));
         assert_eq!(["", "3", "天", "半", "3月5日", "05-8月", "不详"].map(years), [None; 7]);
     }
 
@@ -77,7 +56,7 @@ mod tests {
     #[test]
     fn child_with_an_age_is_not_linked_to_its_mother() {
         let of = |number, born| ["邝雨", number, born, "女", HOME, "14005802577"];
-        for age in ["3天", "2月", "1岁3个月", "5岁", "新生儿"] {
+        for age in ["3天", "2月", "1岁3个月", "5岁", "5虚岁", "新生儿"] {
             check(&[of(HERS, "1982-03-15"), of(HERS, age)], &["0", "1"]);
             assert_eq!(classify(HERS, Some(age), Some("邝雨")).1, Class::Odd, "{age}");
         }

@@ -13,8 +13,6 @@ use model::{
 
 /// Maximum number of days between the lunar and the solar form of one birth date.
 pub const MAX_LUNAR_OFFSET_DAYS: i64 = 60;
-/// Suffixes that mark a number as an age.
-const AGES: [&str; 5] = ["岁", "歲", "周岁", "虚岁", "个月"];
 const MONTHS: [&str; 12] = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
 /// A possibly partial date. Month and day are 0 if unknown. The date need not exist, because digits may be swapped.
@@ -206,7 +204,7 @@ fn is_age(before: &str, after: &str) -> bool {
     }
     let start = before.trim_end_matches(|c: char| half_width(c).is_ascii_digit());
     let is_in_brackets = start.ends_with(['(', '（']) && after.starts_with([')', '）']);
-    let has_unit = || AGES.iter().any(|unit| after.trim_start().starts_with(*unit));
+    let has_unit = || super::words::WORDS.ages.unambiguous_units().any(|(unit, _)| after.trim_start().starts_with(unit));
     (is_in_brackets || has_unit()) && before[start.len()..].chars().count() <= 3
 }
 

@@ -22,6 +22,7 @@ mod spelling;
 pub mod text;
 mod title;
 mod town;
+mod words;
 
 use std::{
     borrow::Cow,

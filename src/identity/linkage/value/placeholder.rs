@@ -14,14 +14,11 @@ const DEPENDANTS: &str = "患儿 患兒 学生 學生 成员 成員 家庭成 �
 const STATUS: [&str; 3] = ["户", "对象", "人员"];
 /// Last characters of the places where an unidentified person was found.
 const PLACES: [char; 13] = ['站', '路', '街', '村', '口', '院', '场', '区', '桥', '园', '市', '镇', '所'];
-/// Labels that say the record is about the person named in the brackets after them. 户主 is excluded, because it may name the
-/// subject's household head.
-const ABOUT: [&str; 5] = ["死者", "逝者", "患者", "申请人", "姓名"];
 
 /// Extracts the name from a label such as 死者(王丽). Returns any other string unchanged, including 患者(车祸), where the brackets
 /// give a cause.
 pub(super) fn unlabelled(text: &str) -> &str {
-    let after_label = ABOUT.iter().find_map(|label| text.trim().strip_prefix(label));
+    let after_label = super::words::WORDS.labels.subject.iter().find_map(|label| text.trim().strip_prefix(label.as_str()));
     let inside = after_label.and_then(|rest| rest.trim_start().strip_prefix(OPENING)?.strip_suffix(CLOSING));
     let is_name = |name: &&str| {
         let chars: Vec<char> = name.chars().collect();

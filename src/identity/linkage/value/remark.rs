@@ -1,9 +1,7 @@
 //! Strips unbracketed labels and remarks from a name, as in `12床王丽`, `王丽-自费` and `MR KIM MINJUN`, and extracts former names.
 
-use super::{kin, spelling::DIGITS};
+use super::{kin, spelling::DIGITS, words::WORDS};
 
-/// Labels that precede a name, longest first.
-const LABELS: &str = "姓名 患者姓名 患者 申请人姓名 申请人 户主姓名 户主 死者姓名 死者 逝者姓名 逝者";
 /// Titles before a name in Latin letters. MRS is excluded, because MRS JOHN SMITH is his wife.
 const TITLES: [&str; 3] = ["MR ", "MS ", "MISS "];
 /// Remarks after a name that describe the named person, longest first. 户主 and 家属 are excluded, because they may mean someone
@@ -27,7 +25,11 @@ pub(super) fn without_remarks(chars: &[char]) -> &[char] {
     let chars = bare.map(trimmed).filter(is_name).unwrap_or(chars);
     let digits = chars.iter().take_while(|c| c.is_ascii_digit()).count();
     let bed = || ["床", "·"].iter().find_map(|sign| strip_word_prefix(&chars[digits..], sign)).filter(|_| digits > 0);
-    let label = || LABELS.split(' ').find_map(|label| strip_word_prefix(chars, label));
+    let label = || {
+        let rest =
+            WORDS.labels.subject.iter().chain(&WORDS.labels.before_name).find_map(|label| strip_word_prefix(chars, label))?;
+        Some(strip_word_prefix(rest, "姓名").unwrap_or(rest))
+    };
     // Before a single word, a title may be part of the name.
     let title = || TITLES.iter().find_map(|title| strip_word_prefix(chars, title)).filter(|rest| trimmed(rest).contains(&' '));
     // 患者妈妈 is the relative of an unnamed person, so the label stays.

@@ -83,24 +83,24 @@ fn may_be_same_day(field: usize, one: &impl HasFields, other: &impl HasFields) -
 }
 
 impl Scorer {
-    /// Sets `score.vetoed`, which forbids an automatic link, if two records or persons share a home but differ in personal
-    /// fields as family members would. With an equal ID number, at least two such fields must differ.
-    ///
-    /// Clear cases also get `score.skip_review`, while doubtful pairs still go to review. Does nothing if the veto for
-    /// relatives is disabled.
-    pub(super) fn veto_relatives(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
-        if !self.has_families || self.bits_of_home(score) < SAME_HOME_BITS {
-            return;
-        }
-        let tally = Tally::of(&self.rules, score, one, other);
-        if tally.has_one_number {
+    /// Returns whether two records or persons share a home but differ in personal fields as family members would.
+    pub(super) fn may_be_household_members(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
+        self.tally_at_home(score, one, other).is_some_and(|tally| match tally.has_one_number {
             // A child may be listed under a parent's number.
-            score.vetoed |= tally.different > 1;
-        } else {
+            true => tally.different > 1,
             // Two typos at once more likely mean twins with similar names and consecutive numbers.
-            score.vetoed |= tally.different > 0 || tally.same == 0 || tally.alike > 1;
-            score.skip_review |= tally.different > tally.same.min(1);
-        }
+            false => tally.different > 0 || tally.same == 0 || tally.alike > 1,
+        })
+    }
+
+    /// Returns whether two records or persons that share a home differ so much that no review is needed.
+    pub(super) fn are_clearly_household_members(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> bool {
+        self.tally_at_home(score, one, other).is_some_and(|tally| !tally.has_one_number && tally.different > tally.same.min(1))
+    }
+
+    /// Compares the personal fields. Returns `None` if the homes differ or the veto for relatives is disabled.
+    fn tally_at_home(&self, score: &Score, one: &impl HasFields, other: &impl HasFields) -> Option<Tally> {
+        (self.has_families && self.bits_of_home(score) >= SAME_HOME_BITS).then(|| Tally::of(&self.rules, score, one, other))
     }
 
     fn bits_of_home(&self, score: &Score) -> f32 {
@@ -188,10 +188,12 @@ mod tests {
         ] {
             let records = records(other);
             let mut score = engine.scorer.score(&records[0], &records[1], true);
-            assert!(!score.vetoed, "{other}: must not be vetoed without a shared home");
+            assert!(score.veto.is_none(), "{other}: must not be vetoed without a shared home");
             let postcode = rules.fields.iter().position(|field| field.name == "postcode").unwrap();
             (score.bits, score.by_field[postcode]) = (60.0, 11.0);
-            engine.scorer.veto_relatives(&mut score, &records[0], &records[1]);
+            let (scorer, [one, two]) = (&engine.scorer, [&records[0], &records[1]]);
+            score.veto = scorer.may_be_household_members(&score, one, two).then_some("household-members");
+            score.skip_review |= scorer.are_clearly_household_members(&score, one, two);
             assert_eq!(engine.verdict(&score), expected, "{other}");
         }
     }

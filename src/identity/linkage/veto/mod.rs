@@ -3,15 +3,17 @@
 use super::{
     compare::Level,
     profile::HasFields,
-    score::{NumberTrust, Score, Scorer, two_numbers},
+    score::{Score, Scorer, two_numbers},
     value::Kind,
 };
+use table::Pair;
 
 mod children;
 mod family;
 mod home;
 mod names;
 mod numbers;
+mod table;
 
 /// Level of two different ID numbers of which at least one is malformed or untrusted.
 pub(super) const DIFFERS: Level = 3;
@@ -23,7 +25,7 @@ pub(super) const SIBLING: Level = 5;
 pub(super) const HOMOPHONE: Level = 1;
 pub(super) const LOOK_ALIKE: Level = 2;
 /// Level of names with the same syllables in a different order.
-const SWAPPED: Level = 3;
+pub(super) const SWAPPED: Level = 3;
 /// Level of a name that is only partly known.
 pub(super) const WILD: Level = 4;
 /// Up to this level, the whole name sounds or looks the same.
@@ -59,48 +61,18 @@ impl Scorer {
     /// Sets the flags in `score` that forbid linking `one` and `other` however high they score, because they may be twins,
     /// namesakes or relatives, or have conflicting ID numbers.
     pub(super) fn apply_vetoes(&self, score: &mut Score, one: &impl HasFields, other: &impl HasFields) {
-        let number = self.number.and_then(|index| score.levels[index]);
-        let is_hidden = matches!(number, Some(1..CONFLICT)) && self.good_numbers_contradict(one, other);
-        let is_second = number == Some(DIFFERS) && (self.is_misdated(one, other) || self.is_misdated(other, one));
-        score.conflict = is_hidden || is_second || number.is_some_and(|level| level >= CONFLICT);
         if let Some(index) = self.number {
             score.two_numbers = two_numbers(index, one, other);
         }
         self.weigh_home(score);
         score.housed_together = self.share_only_a_collective_address(score, one, other);
         score.weak_evidence = score.weak_evidence && !self.has_moved(score, one, other);
-        let vetoes = |index: usize| score.levels[index].is_some_and(|level| self.rules.fields[index].veto.contains(&level));
-        let clashes = |index: usize| score.levels[index].is_some_and(|level| self.rules.fields[index].clash.contains(&level));
-        let name = self.rules.of_kind(Kind::Name);
-        score.other_veto = name.is_some_and(vetoes) || self.have_different_full_names(one, other);
-        let same_name = name.is_none_or(|name| score.levels[name] == Some(0));
-        let unread = number == Some(0) && self.are_proven(one, other) && self.is_name_unreadable(one, other);
-        // A malformed number is a typo if the name and the address or phone are equal. An old 15-digit number is not, because it
-        // would link its owner's new number to this person.
-        let is_typo = || same_name && number == Some(SIBLING) && score.same_home && !score.two_numbers;
-        let by_number = self.number.is_some_and(vetoes) && (!is_typo() || self.good_numbers_contradict(one, other));
-        let clash = (0..self.rules.fields.len()).any(clashes);
-        // Apply the name check that strong numbers get before scoring. An old or malformed number deserves no more trust.
-        let is_anothers = || !same_name && !self.are_proven(one, other) && self.number_trust(one, other) == NumberTrust::Clash;
-        let has_other_name = if number == Some(0) { is_anothers() } else { score.other_veto };
-        let by_name = (clash || has_other_name) && !self.is_confirmed_by_other_fields(score, one, other);
-        let by_birthday =
-            number != Some(0) && (self.have_different_birth_dates(score, one, other) || self.may_be_namesakes(score, one, other));
-        // A record with a number is never moved again, and documents of different types cannot be compared.
-        let by_documents = number.is_none() && !score.same_home && self.have_different_document_types(one, other);
-        let by_namesake = number == Some(DIFFERS) && !score.same_home && self.has_a_namesakes_number(score, one, other);
-        let by_kin = self.may_be_kin(score)
-            || self.may_be_brother_and_sister(score, one, other)
-            || self.may_be_twins_with_similar_names(score, one, other)
-            || self.may_be_two_children(score, one, other)
-            || self.may_be_of_two_births(score, one, other)
-            || (number != Some(0) && self.may_be_spouses(score))
-            || self.have_reversed_names(score, one, other)
-            || self.has_extra_character(score, one, other);
-        let by_numbers = by_number || by_namesake || by_documents || is_hidden || is_second;
-        score.vetoed = by_numbers || unread || by_name || by_birthday || by_kin;
-        score.skip_review = self.needs_no_review(score, one, other);
-        self.veto_relatives(score, one, other);
+        let vetoes = |name: usize| score.levels[name].is_some_and(|level| self.rules.fields[name].veto.contains(&level));
+        score.other_veto = self.rules.of_kind(Kind::Name).is_some_and(vetoes) || self.have_different_full_names(one, other);
+        let pair = Pair { scorer: self, score, one, other };
+        let (conflict, veto) = (pair.have_conflicting_numbers(), pair.vetoes().next());
+        (score.conflict, score.veto) = (conflict, veto);
+        score.skip_review = self.needs_no_review(score, one, other) || self.are_clearly_household_members(score, one, other);
         self.check_required_fields(score, one, other);
     }
 

@@ -400,7 +400,7 @@ mod tests {
             let clusters = check(&beside("邝雨", of(longer, "", "1982-03-25")), &["0", "0", "2"]);
             // A model fitted to a file can score a dropped character high enough to link.
             let [one, other] = [0, 2].map(|index| &*clusters.engine.person(clusters.persons[index]).profile);
-            assert!(clusters.engine.scorer.score(one, other, true).vetoed, "{longer}");
+            assert!(clusters.engine.scorer.score(one, other, true).veto.is_some(), "{longer}");
             for (number, born) in [("", "1982-03-15"), ("", "1982-03"), (number, "1982-03-25")] {
                 check(&beside("邝雨", of(longer, number, born)), &["0"; 3]);
             }

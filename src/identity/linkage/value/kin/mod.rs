@@ -30,8 +30,6 @@ const PARENT: [&str; 12] =
     ["母·", "父·", "母亲姓名", "父亲姓名", "母亲", "父亲", "其母亲", "其父亲", "其母", "其父", "妈妈·", "爸爸·"];
 /// Terms for non-family relationships. Roles that the named person may have herself, such as 保姆 or 同学, are excluded.
 const CLOSE: &str = "邻居 朋友 同事 战友 工友 室友 老乡 男友 女友 男朋友 女朋友 未婚夫 未婚妻 亲家";
-/// Labels in brackets before the name of the record's possible subject, when someone else filed it: 李国强(死者王丽).
-const ABOUT: [&str; 7] = ["死者", "逝者", "亡者", "患者", "患儿", "病人", "代"];
 /// Characters that form real names with 小子, 丫头 or 姑娘. Old rural residents are registered like this: 吴二小子.
 const CALLED: &str = "大二三四五六七八九小老黑白胖";
 
@@ -97,7 +95,8 @@ fn around_brackets(before: &[char], inside: &[char], after: Vec<char>) -> Option
 /// Returns whether a bracketed `remark` after `name` says that the record is about another person, as in 李国强(死者王丽). It is then
 /// unclear whose ID number is given, and a death must not end the benefits of the person who reported it.
 fn is_about_another(name: &[char], remark: &[char]) -> bool {
-    let mut named = ABOUT.iter().filter_map(|label| strip_word_prefix(remark, label));
+    let labels = &super::words::WORDS.labels;
+    let mut named = labels.subject.iter().chain(&labels.after_other_name).filter_map(|label| strip_word_prefix(remark, label));
     !name.is_empty()
         && named.any(|other| is_plain_name(other) && !matches!(other.strip_prefix(name), Some([] | ['领' | '办' | '签'])))
 }
