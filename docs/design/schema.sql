@@ -1225,6 +1225,16 @@ CREATE TABLE person (
 CREATE UNIQUE INDEX person_seq ON person (seq);
 CREATE INDEX person_turn ON person (turn, person_key);
 
+-- Owner: src/identity/repository/accounts.rs
+-- The beneficiaries and payees of each bank account, by its keyed hash.
+CREATE TABLE person_account (
+    account TEXT NOT NULL,
+    person_key TEXT NOT NULL,
+    role TEXT NOT NULL,
+    PRIMARY KEY (account, person_key, role)
+);
+CREATE INDEX person_account_person ON person_account (person_key);
+
 -- Owner: src/routing/ledger/repository/arrival.rs
 -- Which events concern each person key, to find the partners that received the key.
 CREATE TABLE person_event (
@@ -1234,12 +1244,11 @@ CREATE TABLE person_event (
     PRIMARY KEY (person_key, event_id)
 );
 
--- Owner: src/identity/repository/persons.rs
 -- The search index of persons, by a keyed hash of the name and the end of the ID number.
 CREATE TABLE person_find (
-    person_key TEXT,
+    person_key TEXT NOT NULL,
     hash TEXT NOT NULL,
-    PRIMARY KEY (person_key)
+    PRIMARY KEY (person_key, hash)
 );
 CREATE INDEX person_find_hash ON person_find (hash);
 

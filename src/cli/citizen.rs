@@ -48,6 +48,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     }
     output::say!("\nSharing agreements\n{}", agreements(&citizen));
     output::say!("\nDeliveries\n{}", deliveries(&citizen));
+    for omission in &citizen.may_be_missing {
+        output::say!("{}", omission.text()[1]);
+    }
     Ok(ExitCode::SUCCESS)
 }
 
@@ -62,6 +65,9 @@ fn heading(citizen: &CitizenReport) -> String {
     }
     if !citizen.open_reviews.is_empty() {
         lines.push(format!("Open reviews: {}", citizen.open_reviews.join(", ")));
+    }
+    for other in &citizen.shares_account_with {
+        lines.push(format!("Shares a bank account with: {} ({})", other.person_key, other.role.as_str()));
     }
     lines.join("\n")
 }

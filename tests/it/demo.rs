@@ -7,6 +7,7 @@ mod alerts;
 mod commands;
 mod eligibility;
 pub mod lake;
+mod payees;
 mod truth;
 
 use std::{
@@ -84,6 +85,7 @@ async fn a_demo_reconciles_finds_every_planted_fault_and_is_idempotent() {
         assert_eq!((line["gap"], line["in_flight"], line["parked"]), (0, 0, 0), "{system}: {line:?}");
     }
     truth::assert_matches_truth(data, &books).await;
+    payees::assert_linked_to_their_beneficiaries(data).await;
     lake::assert_matches_ledger(data).await;
     commands::check_all(data);
     no_source_differs_from_its_adapter(data).await;

@@ -172,10 +172,10 @@ impl Fixture {
         names.join(" ")
     }
 
-    /// The newest amount of each payment at its receiver.
+    /// The newest amount of each payment at its receiver, or `-` for a deleted one.
     fn amounts(&self) -> String {
         let newest = self.pipeline.receiver("bank").newest.lock().unwrap();
-        newest.values().map(|record| record["amount"].as_str().unwrap().to_owned()).collect::<Vec<_>>().join(" ")
+        newest.values().map(|record| record["amount"].as_str().unwrap_or("-").to_owned()).collect::<Vec<_>>().join(" ")
     }
 
     async fn open_dead_letters(&self) -> usize {

@@ -1,6 +1,6 @@
 //! Explains a review task in plain words, without weights and levels.
 
-use super::remark::{AMBIGUOUS, NUMBER_EMPTIED, OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS};
+use super::remark::{ACCOUNT_OF_SIMILAR_NAME, AMBIGUOUS, NUMBER_EMPTIED, OTHER_NAME, OTHER_REFERENCE_NAME, TWO_NUMBERS};
 
 /// The compared fields, each with its display name.
 const FIELDS: [(&str, &str); 6] = [
@@ -32,6 +32,9 @@ pub fn explain_review<'a>(reason: &str, fields: impl Iterator<Item = (&'a str, &
         }
         NUMBER_EMPTIED => {
             "A known record no longer gives its identity number: it was somebody else's, or it was cleared by mistake."
+        }
+        ACCOUNT_OF_SIMILAR_NAME => {
+            "A bank pays a benefit's account under the same or a similar name: the beneficiary, a relative or a namesake."
         }
         AMBIGUOUS => "The record matches two persons who cannot be the same.",
         _ => "Possibly the same person.",

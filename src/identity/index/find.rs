@@ -38,37 +38,49 @@ impl StoreIndex {
     pub async fn index_names(&self) -> Result<bool, Error> {
         let Some(cursor) = repository::search_cursor(&self.store).await? else { return Ok(false) };
         let rows = repository::persons_changed_after(&self.store, cursor.revision, &cursor.key, STEP).await?;
-        let mut hashes: BTreeMap<&str, String> =
-            rows.iter().map(|row| (row.person.key.as_str(), self.hash_of(&row.person))).collect();
-        let undecryptable = hashes.values().filter(|hash| *hash == UNDECRYPTABLE).count();
+        let retries = repository::profiles_by_name_hash(&self.store, UNDECRYPTABLE, STEP).await?;
+        let is_readable = |person: &&repository::SearchablePerson| golden::open(&self.context.keys, &person.profile).is_ok();
+        let persons: Vec<_> = rows.iter().map(|row| &row.person).chain(retries.iter().filter(is_readable)).collect();
+        if persons.is_empty() {
+            return Ok(false);
+        }
+        let entries = self.search_entries(&persons).await?;
+        let undecryptable = entries.iter().filter(|(_, hash)| hash == UNDECRYPTABLE).count();
         if undecryptable > 0 {
             tracing::warn!(code = %db::sealed::UNDECRYPTABLE, persons = undecryptable, "persons whose profile cannot be decrypted are missing from the name search");
         }
-        let retries = repository::profiles_by_name_hash(&self.store, UNDECRYPTABLE, STEP).await?;
-        hashes.extend(retries.iter().map(|row| (row.key.as_str(), self.hash_of(row))).filter(|(_, hash)| hash != UNDECRYPTABLE));
-        if hashes.is_empty() {
-            return Ok(false);
-        }
         // Write the cursor even if it has not moved. This step may overwrite another process's newer entries, which must then
-        // be indexed again.
+        // be indexed again. Writing it first makes concurrent steps wait for each other.
         let (revision, key) = rows.last().map_or((cursor.revision, &cursor.key), |last| (last.revision, &last.person.key));
-        let hashes: Vec<_> = hashes.iter().map(|(key, hash)| repository::NameHash { key, hash }).collect();
+        let hashes: Vec<_> = entries.iter().map(|(key, hash)| repository::NameHash { key, hash }).collect();
         let mut tx = self.store.begin().await?;
-        repository::upsert_name_hashes(&mut tx, &hashes).await?;
         repository::set_search_cursor(&mut tx, revision, key).await?;
+        repository::replace_name_hashes(&mut tx, persons.iter().map(|person| &person.key).collect(), &hashes).await?;
         tx.commit().await?;
         Ok(i64::try_from(rows.len()).is_ok_and(|rows| rows == STEP))
     }
 
-    /// Returns the keyed hash under which the name search finds a person. It is empty if the person is inactive or lacks a name
-    /// or ID number, and `UNDECRYPTABLE` if the profile cannot be decrypted.
-    fn hash_of(&self, person: &repository::SearchablePerson) -> String {
-        if !person.is_active() {
-            return String::new();
+    /// Returns the keyed hashes under which the name search finds `persons`, each with the person's key. An active person with an
+    /// ID number has one for each name in their source records, or `UNDECRYPTABLE` if their profile cannot be decrypted.
+    async fn search_entries<'p>(
+        &self,
+        persons: &[&'p repository::SearchablePerson],
+    ) -> Result<BTreeSet<(&'p str, String)>, Error> {
+        let (mut entries, mut numbers) = (BTreeSet::new(), BTreeMap::new());
+        for person in persons.iter().filter(|person| person.is_active()) {
+            match golden::open(&self.context.keys, &person.profile) {
+                Ok(mut golden) => numbers.extend(golden.0.remove("id_number").map(|number| (person.key.as_str(), number.value))),
+                Err(_) => drop(entries.insert((person.key.as_str(), UNDECRYPTABLE.to_owned()))),
+            }
         }
-        let Ok(golden) = golden::open(&self.context.keys, &person.profile) else { return UNDECRYPTABLE.to_owned() };
-        let value = |field: &str| golden.0.get(field).map_or("", |surviving| surviving.value.as_str());
-        self.name_hash(value("name"), value("id_number"))
+        for statement in repository::statements_of_persons(&self.store, numbers.keys().copied().collect()).await? {
+            let name = self.context.unseal(&statement.sealed).ok().and_then(|attributes| attributes.name);
+            if let Some(((key, number), name)) = numbers.get_key_value(statement.person_key.as_str()).zip(name) {
+                entries.insert((*key, self.name_hash(&name, number)));
+            }
+        }
+        entries.retain(|(_, hash)| !hash.is_empty());
+        Ok(entries)
     }
 
     /// Returns the name search's keyed hash of a name and the last four characters of a resident ID number. It is empty if the
@@ -183,6 +195,20 @@ mod tests {
             phone: None,
             event: "e".into(),
         }
+    }
+
+    #[tokio::test]
+    async fn a_person_is_found_under_every_name_that_a_source_holds() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Store::scratch(folder.path()).await.unwrap();
+        let index = StoreIndex::new(store, IdentityKeys::new([1; 32], [2; 32])).unwrap();
+        let number = "220171201001010108";
+        let key = index.resolve(&[query("1", "王芳", number), query("2", "王方", number)]).await.unwrap().remove(1).key;
+        for name in ["王芳", "王方"] {
+            assert_eq!(index.by_name(name, "0108").await.unwrap(), std::slice::from_ref(&key), "{name}");
+        }
+        index.resolve(&[query("2", "王芳", number)]).await.unwrap();
+        assert!(index.by_name("王方", "0108").await.unwrap().is_empty(), "the source has corrected the name");
     }
 
     #[tokio::test]

@@ -130,8 +130,8 @@ impl StoreIndex {
 /// Pins the source records of two persons after a manual decision, so that they are never moved to another person
 /// automatically. Also updates both persons' revision, so that routers reload them.
 async fn pin(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Fault> {
-    repository::pin_records_of_pair(tx, one, other).await.map_err(|error| error.fault())?;
-    repository::touch_persons(tx, one, other).await.map_err(|error| error.fault())
+    repository::pin_records(tx, [one, other].into_iter().collect()).await.map_err(|error| error.fault())?;
+    repository::touch_persons(tx, [one, other].into_iter().collect()).await.map_err(|error| error.fault())
 }
 
 /// Builds the error for an unknown person key. Digits are redacted, because the user may have typed a citizen's ID number.

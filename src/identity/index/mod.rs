@@ -21,6 +21,7 @@
 //! after a crash is idempotent. Several routers can run concurrently, and a lock serialises their decisions. They
 //! load candidates before taking it, and learn of each other's decisions through deltas (docs/adr/038).
 
+pub mod accounts;
 mod batch;
 mod batch_types;
 pub mod birth_dates;
@@ -59,9 +60,12 @@ pub mod upgrade;
 mod write;
 pub mod zero_numbers;
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 
+pub use accounts::{AccountMention, AccountRole};
 pub use cleared_numbers::ClearedNumber;
 pub use find::all_keys;
 pub use golden::{GoldenRecord, SurvivingValue};
@@ -133,6 +137,13 @@ pub trait PersonIndex: Send + Sync {
     /// # Errors
     /// See [`PersonIndex::resolve`].
     async fn recall(&self, batch: &[PersonQuery]) -> Result<Vec<Resolution>, db::Error>;
+
+    /// Stores which persons use which bank accounts, and merges payees into the beneficiaries of their accounts. Returns the
+    /// surviving key of each merged payee.
+    ///
+    /// # Errors
+    /// The database failed. The call can be retried.
+    async fn accounts(&self, mentions: &[AccountMention]) -> Result<BTreeMap<PersonKey, PersonKey>, db::Error>;
 
     /// Opens an identity review task for each mention whose record was matched to its person by a resident ID number that the
     /// source system has since cleared.

@@ -20,6 +20,9 @@ pub(super) const AMBIGUOUS: &str = "ambiguous";
 /// A record no longer gives the ID number that linked it. Used only as a review reason.
 pub(super) const NUMBER_EMPTIED: &str = "number-emptied";
 
+/// A bank's payee has a name like that of a beneficiary of the account. Used only as a review reason.
+pub(super) const ACCOUNT_OF_SIMILAR_NAME: &str = "account-of-similar-name";
+
 /// All warnings that can be stored with a link.
 pub(super) const ALL: [&str; 5] = [OTHER_NAME, TWO_NUMBERS, OTHER_REFERENCE_NAME, UNCERTAIN, AMBIGUOUS];
 

@@ -56,6 +56,10 @@ impl RawAttributes {
         value.as_deref()
     }
 
+    pub(super) fn is_only_a_name(&self) -> bool {
+        Self::FIELDS.iter().all(|field| *field == "name" || self.get(field).is_none())
+    }
+
     /// Returns whether every attribute that is set in `other` has the same value in `self`. For example, a payment names its
     /// payee with fewer attributes than the register does.
     pub(super) fn covers(&self, other: &Self) -> bool {

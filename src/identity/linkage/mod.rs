@@ -31,6 +31,7 @@ pub mod input;
 mod join;
 pub mod keys;
 pub mod model;
+pub mod name_agreement;
 mod near_match;
 mod odds;
 mod order;

@@ -111,7 +111,7 @@ pub(super) async fn execute_json_rows(
 pub(crate) struct Retirement<'a> {
     pub old: &'a str,
     pub new: &'a str,
-    /// `hand` for a manual merge, `evidence` for an automatic one.
+    /// `hand` for a manual merge, `account` for a payee and a beneficiary, and `evidence` for another automatic one.
     pub reason: &'static str,
     /// ID of the triggering event or the manual decision.
     pub event: &'a str,

@@ -7,6 +7,7 @@
 //! | [`reviews`] | `review_item`, `cannot_link` |
 //! | [`changes`] | `identity_event`, `identity_moved`, `identity_late`, `stored_ids_until` |
 //! | [`households`] | `household`, `household_source`, `household_member` |
+//! | `accounts` | `person_account` |
 //! | `snapshots` | `identity_delta`, `identity_snapshot`, `identity_snapshot_part` |
 //! | `loading` | none: it reads persons and records for the in-memory index |
 
@@ -43,6 +44,7 @@ macro_rules! input_rows {
 }
 
 mod access;
+mod accounts;
 pub mod changes;
 pub mod households;
 mod loading;
@@ -52,6 +54,7 @@ pub mod reviews;
 mod snapshots;
 
 pub(crate) use access::{Reader, Retirement};
+pub(crate) use accounts::*;
 pub(crate) use changes::*;
 pub(crate) use households::*;
 pub(crate) use loading::*;

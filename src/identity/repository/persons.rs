@@ -357,10 +357,10 @@ pub(crate) async fn update_profiles(tx: &mut Tx, persons: &[NewProfile<'_>]) -> 
     execute_rows(tx, sql, persons.iter().collect(), &[]).await
 }
 
-/// Stamps two persons with the current revision of the person index, so that routers reload them.
-pub(crate) async fn touch_persons(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Error> {
-    let sql = "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') WHERE person_key IN ($1, $2)";
-    tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map(drop)
+/// Sets the revision of these persons to the current one, so that routers reload them.
+pub(crate) async fn touch_persons(tx: &mut Tx, keys: Rows) -> Result<(), Error> {
+    let sql = "UPDATE person SET turn = (SELECT turn FROM identity_turn WHERE name = 'index') FROM {rows} WHERE person_key = value ->> 0";
+    execute_rows(tx, sql, keys, &[]).await
 }
 
 /// After a split into `kept` and `new`, stamps all persons who were merged into either with the current index revision, so that
@@ -677,11 +677,11 @@ pub(crate) async fn keys_by_name_hash(store: &Store, hash: &str, limit: i64) -> 
     store.read(sql, &[hash.into(), limit.into()]).await.map(all)
 }
 
-/// Stores entries of the name search index.
-pub(crate) async fn upsert_name_hashes(tx: &mut Tx, hashes: &[NameHash<'_>]) -> Result<(), Error> {
-    let sql = "INSERT INTO person_find (person_key, hash) SELECT value ->> 0, value ->> 1 FROM {rows} WHERE 1 = 1 \
-         ON CONFLICT (person_key) DO UPDATE SET hash = excluded.hash WHERE person_find.hash <> excluded.hash";
-    tx.execute(sql, &[Arg::rows(hashes)]).await.map(drop)
+/// Replaces the entries of `persons` in the name search index with `hashes`.
+pub(crate) async fn replace_name_hashes(tx: &mut Tx, persons: Rows, hashes: &[NameHash<'_>]) -> Result<(), Error> {
+    execute_rows(tx, "DELETE FROM person_find WHERE person_key IN (SELECT value ->> 0 FROM {rows})", persons, &[]).await?;
+    let sql = "INSERT INTO person_find (person_key, hash) SELECT value ->> 0, value ->> 1 FROM {rows}";
+    execute_rows(tx, sql, hashes.iter().collect(), &[]).await
 }
 
 /// Returns whether the database is bound to an HMAC key. A database that has not been migrated is not.

@@ -16,6 +16,11 @@ result_rows! {
     }
 
     /// The source record behind one mention in a batch.
+    pub(crate) struct CurrentStatement {
+        person_key: String,
+        sealed: String,
+    }
+
     pub(crate) struct MentionedRecord {
         /// Index of the mention in the batch.
         index: i64,
@@ -258,6 +263,13 @@ pub(crate) async fn records_to_split(tx: &mut Tx, key: &PersonKey) -> Result<Vec
     tx.read(sql, &[key.as_str().into()]).await.map(all)
 }
 
+/// Returns the distinct current statements of these persons' source records.
+pub(crate) async fn statements_of_persons(store: &Store, persons: Rows) -> Result<Vec<CurrentStatement>, Error> {
+    let sql = "SELECT DISTINCT s.person_key, w.sealed FROM {rows} CROSS JOIN source_record s CROSS JOIN statement w \
+         WHERE s.person_key = value ->> 0 AND w.said_id = s.said_id";
+    store.read(sql, &[persons.into()]).await.map(all)
+}
+
 /// Returns the source records of several persons, least recently updated first.
 pub(crate) async fn records_to_rebuild(tx: &mut Tx, persons: &[&PersonKey]) -> Result<Vec<RecordToRebuild>, Error> {
     let sql = "SELECT p.person_key, p.seq, s.reference_id, s.system, s.said_at, s.remarks, s.event_id, w.said_id, w.sealed FROM {rows} \
@@ -396,10 +408,10 @@ pub(crate) async fn pin_statements(tx: &mut Tx, statements: &[PersonStatement<'_
     execute_rows(tx, sql, statements.iter().collect(), &[]).await
 }
 
-/// Pins all source records of two persons, so that automatic matching never moves them to another person.
-pub(crate) async fn pin_records_of_pair(tx: &mut Tx, one: &PersonKey, other: &PersonKey) -> Result<(), Error> {
-    let sql = "UPDATE source_record SET pinned = 1 WHERE person_key IN ($1, $2) AND pinned = 0";
-    tx.execute(sql, &[one.as_str().into(), other.as_str().into()]).await.map(drop)
+/// Pins the source records of these persons, so that they are never moved automatically.
+pub(crate) async fn pin_records(tx: &mut Tx, persons: Rows) -> Result<(), Error> {
+    let sql = "UPDATE source_record SET pinned = 1 WHERE person_key IN (SELECT value ->> 0 FROM {rows}) AND pinned = 0";
+    execute_rows(tx, sql, persons, &[]).await
 }
 
 /// Replaces the identity warning `replaced` on source records, and keeps their other warnings. Each item of `remarks` selects

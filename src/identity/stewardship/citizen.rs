@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::StewardshipService;
 use crate::index::{
+    accounts::{AccountRelation, AccountRole},
     household::{self, Household},
     manual::no_person,
     person::{Person, SourceRecord, display_values},
@@ -43,6 +44,45 @@ pub struct CitizenReport {
     pub agreements: Vec<Agreement>,
     /// Deliveries of this person's data, oldest first.
     pub deliveries: Vec<Delivery>,
+    /// Other persons who are named with one of this person's bank accounts, such as a guardian.
+    pub shares_account_with: Vec<AccountRelation>,
+    /// The reasons why `deliveries` may lack disclosures of this person's data.
+    pub may_be_missing: Vec<Omission>,
+}
+
+/// A kind of disclosure that a citizen's report does not list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Omission {
+    /// An open review task may show that another person's records are this person's.
+    OpenReview,
+    /// A bank has paid one of the person's accounts under a name that is not linked to them.
+    UnlinkedPayee,
+    /// The person has no ID number, so their records in other systems may not have been matched.
+    NoIdNumber,
+    /// Asset verification queries are filed under their request and never listed here.
+    VerificationQueries,
+}
+
+impl Omission {
+    /// Returns the explanation for a reader, in Chinese and in English.
+    pub fn text(self) -> [&'static str; 2] {
+        match self {
+            Self::OpenReview => [
+                "有待审核的疑似同一人，对方名下的推送记录未列出。",
+                "A review task about this person is open. Deliveries filed under the other person are not listed.",
+            ],
+            Self::UnlinkedPayee => [
+                "该人员的银行账户有以其他户名发放的记录，这些记录的推送未列出。",
+                "A bank has paid this person's account under another name. Deliveries of those payments are not listed.",
+            ],
+            Self::NoIdNumber => [
+                "该人员没有身份证号，其在其他系统中的记录可能未能关联。",
+                "This person has no ID number, so their records in other systems may be filed under another person.",
+            ],
+            Self::VerificationQueries => ["经济状况核对查询未列出。", "Asset verification queries are not listed."],
+        }
+    }
 }
 
 /// An ID number that the person holds.
@@ -116,6 +156,15 @@ impl StewardshipService {
         let households = household::of_person(&self.store, &person.key).await.map_err(|error| error.fault())?;
         let mut citizen = build_report(person, households, plain);
         self.fill_disclosures(&mut citizen).await.map_err(|error| error.fault())?;
+        let keys: Vec<&PersonKey> = citizen.former_keys.iter().chain([&citizen.person_key]).collect();
+        citizen.shares_account_with = self.index.account_relations(&keys).await.map_err(|error| error.fault())?;
+        let omissions = [
+            (Omission::OpenReview, !citizen.open_reviews.is_empty()),
+            (Omission::UnlinkedPayee, citizen.shares_account_with.iter().any(|other| other.role == AccountRole::Payee)),
+            (Omission::NoIdNumber, citizen.numbers.is_empty()),
+            (Omission::VerificationQueries, true),
+        ];
+        citizen.may_be_missing = omissions.into_iter().filter_map(|(omission, applies)| applies.then_some(omission)).collect();
         Ok(citizen)
     }
 
@@ -189,6 +238,8 @@ fn build_report(person: Person, households: Vec<Household>, plain: bool) -> Citi
         open_reviews: person.open_reviews,
         agreements: Vec::new(),
         deliveries: Vec::new(),
+        shares_account_with: Vec::new(),
+        may_be_missing: Vec::new(),
     }
 }
 

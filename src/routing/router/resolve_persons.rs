@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 
 use super::{Item, ResolveMode, RouteOutcome, households, unmatched_id_alert};
 use db::Error;
-use identity::index::{PersonIndex, PersonQuery};
+use identity::index::{AccountMention, AccountRole, PersonIndex, PersonQuery};
 use model::{
     china::keyed_hash::KeyedHash,
     event::{Event, PersonKey, Quality},
@@ -53,11 +53,23 @@ async fn persons(
             locations.push((number, slot, pointer));
         }
     }
-    let answers = match mode {
+    let mut answers = match mode {
         _ if queries.is_empty() => Vec::new(),
         ResolveMode::New => index.resolve(&queries).await?,
         ResolveMode::Known => index.recall(&queries).await?,
     };
+    let subjects = locations.iter().zip(&answers).zip(&queries).filter(|(((_, _, pointer), _), _)| pointer.is_empty());
+    let mentions =
+        subjects.filter_map(|(((number, ..), answer), query)| account_mention(&items[*number].event, query, &answer.key, hash));
+    let mentions: Vec<AccountMention> = mentions.collect();
+    if mode == ResolveMode::New && !mentions.is_empty() {
+        let merged = index.accounts(&mentions).await?;
+        for answer in &mut answers {
+            if let Some(beneficiary) = merged.get(&answer.key) {
+                answer.key = beneficiary.clone();
+            }
+        }
+    }
     for (((number, slot, pointer), answer), query) in locations.into_iter().zip(answers).zip(&queries) {
         let item = &mut *items[number];
         unmatched_id_alert::check_person(item, query, &answer);
@@ -68,6 +80,22 @@ async fn persons(
         fill(&mut item.event, slot, &pointer, &answer.key, hash);
     }
     Ok(())
+}
+
+/// Returns the bank account that a record gives for `person`, its subject. A subject whom the record identifies only by that
+/// account is a payee.
+fn account_mention(event: &Event, query: &PersonQuery, person: &PersonKey, hash: &KeyedHash) -> Option<AccountMention> {
+    let record = &event.data.record;
+    // Sources write zeros or dashes where there is no account.
+    let number = record["account_no"].as_str().filter(|number| number.contains(|c: char| !matches!(c, '0' | '-')));
+    let hashed = || record["account_ref"].as_str()?.strip_prefix("account:").map(str::to_owned);
+    let account = number.map(|number| hash.hex(&number.replace('-', ""))).or_else(hashed).filter(|_| !event.is_deletion())?;
+    let role = if query.reference.starts_with("account:") && query.number.is_none() {
+        AccountRole::Payee
+    } else {
+        AccountRole::Beneficiary
+    };
+    Some(AccountMention { account, person: person.clone(), role })
 }
 
 /// Builds a person index query for each location in the record that describes a person. Returns each query with the schema's

@@ -55,6 +55,13 @@ impl PersonIndex for Gated {
         self.index.recall(batch).await
     }
 
+    async fn accounts(
+        &self,
+        mentions: &[identity::index::AccountMention],
+    ) -> Result<std::collections::BTreeMap<PersonKey, PersonKey>, Error> {
+        self.index.accounts(mentions).await
+    }
+
     async fn emptied(&self, mentions: &[ClearedNumber]) -> Result<(), Error> {
         self.index.emptied(mentions).await
     }

@@ -60,7 +60,7 @@ async fn record_read_while_the_clock_was_ahead_can_be_corrected(db: Db) {
     program("%read_at");
     assert_eq!(arrives(&fixture, "c.csv", &[row("P000001", "4.00")]).await, "-P000002 P000001");
     let dated = SourceRow("P000001", "2017-07-03 09:00:00", "5.00", "");
-    assert_eq!(arrives(&fixture, "d.csv", &[dated]).await, "", "a timestamp from the source is not adjusted");
+    assert_eq!(arrives(&fixture, "d.csv", &[dated]).await, "P000001", "the newest list holds");
     assert!(!fixture.pipeline.books().await.contains("gap"), "{}", fixture.pipeline.books().await);
 }
 
@@ -91,8 +91,8 @@ async fn deleted_row_that_returns_in_a_later_full_file_is_delivered(db: Db) {
     assert_eq!(arrives(&fixture, "20170703.csv", &[new("b")]).await, "-P000001");
     assert_eq!(arrives(&fixture, "20170702.csv", &[old("c"), new("c")]).await, "", "a late file brings nothing back");
     fixture.program_with_deletions();
-    arrives(&fixture, "20170704.csv", &[old("e"), old("gone"), new("e")]).await;
-    assert_eq!(fixture.amounts(), "2.00", "its last row is a deletion");
+    assert_eq!(arrives(&fixture, "20170704.csv", &[old("e"), old("gone"), new("e")]).await, "-P000001 P000001");
+    assert_eq!(fixture.amounts(), "- 2.00", "its last row is a deletion");
     let older = SourceRow("P000001", "2017-01-01 09:00:00", "9.00", "");
     assert_eq!(arrives(&fixture, "20170705.csv", &[old("d"), older, new("d")]).await, "P000001");
     assert_eq!(fixture.amounts(), "1.00 2.00");

@@ -26,7 +26,7 @@ use dead_letters::json_ids;
 use errors::Fault;
 use identity::index::{StoreIndex, all_keys};
 use model::{china::text::compact_upper, event::PersonKey};
-use sections::{access_history, benefits, corrections, disclosures, records};
+use sections::{access_history, benefits, corrections, disclosures, records, shared_accounts};
 
 /// The not-found message. It explains the search format, so that a user who typed only a name does not conclude that the
 /// person is unknown.
@@ -201,7 +201,7 @@ async fn file(console: &Console, viewer: &Viewer, key: &str, reason: Option<&str
         }
     };
     page = page.with(Part::Tabs(tabs.to_vec())).anchor("who");
-    page = records(console, lang, page, &citizen).anchor("gets");
+    page = shared_accounts(console, lang, records(console, lang, page, &citizen), &citizen).await?.anchor("gets");
     page = benefits(console, viewer, page, &keys, reason.is_some()).await.map_err(failed)?.anchor("shared");
     page = disclosures(console, lang, page, &citizen).await.map_err(failed)?.anchor("seen");
     page = access_history(console, lang, page, &keys).await.map_err(failed)?.anchor("fixes");

@@ -92,6 +92,7 @@ pub(super) fn reason_label(lang: Lang, reason: &str) -> String {
         "number-held-by-other-name" => "证件号已属另一姓名",
         "reference-held-by-other-name" => "同一账号或编号下有不同姓名或出生日期",
         "number-emptied" => "记录中的证件号被清空",
+        "account-of-similar-name" => "银行户名与该账户的待遇领取人相同或相近",
         _ => return reason.to_owned(),
     };
     lang.t(zh, reason).to_owned()

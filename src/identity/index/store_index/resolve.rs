@@ -2,6 +2,7 @@
 //! retries after a lost race.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
@@ -10,7 +11,7 @@ use async_trait::async_trait;
 
 use super::StoreIndex;
 use crate::index::{
-    ClearedNumber, PersonIndex, PersonQuery, Resolution,
+    AccountMention, ClearedNumber, PersonIndex, PersonQuery, Resolution,
     batch::Batch,
     batch_types::Decision,
     catch_up::catch_up,
@@ -29,6 +30,7 @@ use crate::index::{
 };
 use crate::repository::{self, Reader};
 use db::{Error, Tx};
+use model::event::PersonKey;
 
 /// Maximum attempts for a batch that hits write conflicts. Each conflict means that another process made progress.
 const MAX_ATTEMPTS: u32 = 20;
@@ -178,6 +180,10 @@ impl PersonIndex for StoreIndex {
             None => self.decide(&partial.unresolved(), &partial.stored).await?,
         };
         Ok(partial.into_resolutions(rest))
+    }
+
+    async fn accounts(&self, mentions: &[AccountMention]) -> Result<BTreeMap<PersonKey, PersonKey>, Error> {
+        self.link_accounts(mentions).await
     }
 
     async fn emptied(&self, mentions: &[ClearedNumber]) -> Result<(), Error> {

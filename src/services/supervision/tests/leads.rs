@@ -20,8 +20,10 @@ impl Fixture {
     /// Registers a resident who is `years` old in `days` days, and returns their key.
     async fn resident(&self, name: &str, years: i32, days: i64, record: Value) -> String {
         let birthday = clock::today() + time::Duration::days(days);
+        // 29 February exists only in some years.
         let birth =
-            birthday.replace_year(birthday.year() - years).unwrap_or(birthday - time::Duration::days(i64::from(years) * 365));
+            birthday.replace_day(birthday.day().min(if birthday.month() == time::Month::February { 28 } else { 31 })).unwrap();
+        let birth = birth.replace_year(birth.year() - years).unwrap();
         let query = PersonQuery {
             system: "community".into(),
             reference: name.to_owned(),

@@ -17,6 +17,7 @@ use super::super::{
 use crate::repository::joins;
 use db::Store;
 use identity::stewardship::citizen::CitizenReport;
+use identity::{index::AccountRole, stewardship::citizen::Omission};
 use model::clock;
 use versions::repository::facts::{CitizenFact, newest_facts_of_persons};
 
@@ -49,6 +50,30 @@ pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &Citiz
     });
     let heads = [lang.t("来源系统", "system"), lang.t("业务编号", "reference"), lang.t("内容", "says"), lang.t("自", "since")];
     page.table(lang.t("各系统登记的信息", "Records by source system"), &heads, rows.collect())
+}
+
+/// Adds the table of the other persons who are named with one of the citizen's bank accounts, if there are any.
+pub(super) async fn shared_accounts(
+    console: &Console,
+    lang: Lang,
+    page: Page,
+    citizen: &CitizenReport,
+) -> Result<Page, errors::Fault> {
+    let others = &citizen.shares_account_with;
+    if others.is_empty() {
+        return Ok(page);
+    }
+    let keys = others.iter().map(|other| other.person_key.as_str());
+    let names = console.stewardship()?.index.masked_names(keys).await.map_err(|error| error.fault())?;
+    let rows = others.iter().map(|other| {
+        let role = match other.role {
+            AccountRole::Payee => lang.t("银行户名（可能是监护人或代领人）", "payee at the bank, possibly a guardian"),
+            AccountRole::Beneficiary => lang.t("待遇发放到同一账户", "has a benefit paid into the same account"),
+        };
+        vec![names.get(other.person_key.as_str()).cloned().unwrap_or_default().into(), role.into()]
+    });
+    let heads = [lang.t("姓名", "name"), lang.t("关系", "relation")];
+    Ok(page.table(lang.t("共用银行账户的人员", "Persons who share a bank account"), &heads, rows.collect()))
 }
 
 /// Loads up to `MAX_ROWS` of the record values that the supervision rules hold about the person with the index keys `keys`
@@ -130,6 +155,9 @@ pub(super) async fn disclosures(console: &Console, lang: Lang, page: Page, citiz
     let caption =
         lang.t("数据共享记录（最近的在前，不含核对查询）", "Data sharing, newest first (excluding verification queries)");
     let page = page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.collect(), none);
+    // The caption already says that verification queries are excluded.
+    let omissions = citizen.may_be_missing.iter().filter(|omission| **omission != Omission::VerificationQueries);
+    let page = omissions.map(|omission| omission.text()).fold(page, |page, [zh, en]| page.note("", lang.t(zh, en)));
     Ok(page.note_limit_if(lang, citizen.deliveries.len() > MAX_DELIVERIES))
 }
 
