@@ -4,7 +4,7 @@ use model::china::division;
 use serde_json::{Value, json};
 use time::Date;
 
-use super::unit::LoadedFact;
+use super::unit::{LoadedFact, Resident};
 
 /// The value of a rule's `of` that selects residents instead of the records of a dataset.
 pub(super) const RESIDENT: &str = "resident";
@@ -15,18 +15,6 @@ const RESIDENCE_DATASETS: [&str; 5] = ["person", "household", "assistance-case",
 /// The length of a township's code.
 const TOWNSHIP_DIGITS: usize = 9;
 pub(super) const AGE_OF_MAJORITY: i32 = 18;
-
-/// A person who lives in the province.
-#[derive(Debug, Default)]
-pub(super) struct Resident {
-    /// The index in the batch of the record that shows where the person lives. Alerts are filed on that record.
-    pub home: usize,
-    pub age: Option<i32>,
-    pub is_alive: bool,
-    /// The number of a minor's parents that households list, and of those who have died.
-    pub parents: usize,
-    pub dead_parents: usize,
-}
 
 impl Resident {
     /// Describes a person by the facts that name them, each with its index in the batch. Returns `None` if no record shows

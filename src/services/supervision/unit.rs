@@ -5,8 +5,19 @@ use std::sync::Arc;
 use rustc_hash::{FxHashMap, FxHashSet};
 use serde_json::Value;
 
-use super::resident::Resident;
 use model::china::residence::{self, HouseholdRecord};
+
+/// A person who lives in the province.
+#[derive(Debug, Default)]
+pub(super) struct Resident {
+    /// The index in the batch of the record that shows where the person lives. Alerts are filed on that record.
+    pub home: usize,
+    pub age: Option<i32>,
+    pub is_alive: bool,
+    /// The number of a minor's parents that households list, and of those who have died.
+    pub parents: usize,
+    pub dead_parents: usize,
+}
 
 /// Maximum number of facts evaluated for one person.
 pub(super) const MAX_FACTS_PER_PERSON: usize = 20_000;

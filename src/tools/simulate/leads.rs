@@ -6,15 +6,16 @@
 use time::Date;
 
 use super::{
-    calendar::{Month, age, days_before},
-    population::{Family, Person},
+    calendar::age,
+    population::{
+        Family, Person,
+        unserved::{MISSED_BENEFIT, gets_urban_dibao, is_minor_child},
+    },
     random::Random,
     status,
 };
 
-/// Rates per 10,000 of the persons or families that qualify.
-const MISSED_BENEFIT: u64 = 2_500;
-const ORPHANED: u64 = 800;
+/// The rate of each hardship per 10,000 families that qualify.
 const HARDSHIP: u64 = 100;
 
 /// A reason why a family without dibao may need it.
@@ -24,28 +25,6 @@ pub enum Hardship {
     MedicalCosts,
     /// The head has received temporary aid twice within a year.
     RepeatedAid,
-}
-
-/// Removes senior allowances from a new family and makes orphans, in some families that get urban dibao. Only that system
-/// reports all members of a family.
-pub(super) fn plant(seed: u64, family: &mut Family, today: Date) {
-    if !gets_urban_dibao(family) {
-        return;
-    }
-    let mut random = Random::new(seed, "leads", family.no);
-    for person in family.members.iter_mut().filter(|person| person.died.is_none() && person.senior.is_some()) {
-        person.senior.take_if(|_| random.chance(MISSED_BENEFIT));
-    }
-    let has_minor = family.members.iter().any(|person| is_minor_child(person, today));
-    if has_minor
-        && status::couple(family).is_some()
-        && family.members[..2].iter().all(|parent| parent.died.is_none())
-        && random.chance(ORPHANED)
-    {
-        let day = days_before(today, random.between(5, 25));
-        family.members[..2].iter_mut().for_each(|parent| parent.died = Some(day));
-        family.dibao.iter_mut().for_each(|dibao| dibao.until = Month::of(day));
-    }
 }
 
 /// Returns the type of the disability subsidy, `DL` or `DC`, to which `person` is entitled and which they do not get.
@@ -66,7 +45,7 @@ pub fn hardship(seed: u64, family: &Family, today: Date) -> Option<Hardship> {
 
 /// Returns the family's members whom a lead rule should find, each with the ID of that rule.
 pub(super) fn of_family(seed: u64, family: &Family, today: Date) -> Vec<(&'static str, &Person)> {
-    let are_parents_dead = status::couple(family).is_some_and(|(man, woman)| man.died.is_some() && woman.died.is_some());
+    let are_parents_dead = family.couple().is_some_and(|(man, woman)| man.died.is_some() && woman.died.is_some());
     let mut leads = Vec::new();
     for person in family.members.iter().filter(|person| person.died.is_none()) {
         let subsidy = missed_subsidy(seed, family, person);
@@ -82,12 +61,4 @@ pub(super) fn of_family(seed: u64, family: &Family, today: Date) -> Vec<(&'stati
         leads.extend(rules.into_iter().filter(|(_, applies)| *applies).map(|(rule, _)| (rule, person)));
     }
     leads
-}
-
-fn gets_urban_dibao(family: &Family) -> bool {
-    family.dibao.as_ref().is_some_and(|dibao| dibao.state == "70")
-}
-
-fn is_minor_child(person: &Person, today: Date) -> bool {
-    matches!(person.relation, "20" | "30") && age(person.who.birth, today) < 18
 }

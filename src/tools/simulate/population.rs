@@ -4,13 +4,14 @@
 //! million persons need about ten megabytes. Elderly and poor people are over-represented, because civil affairs mostly deals
 //! with them.
 
+pub(crate) mod unserved;
+
 use rustc_hash::FxHashSet;
 use time::Date;
 
 use super::banks::{self, Bank};
 use super::benefits::{self, Dibao, SeniorBenefit};
 use super::calendar;
-use super::leads;
 use super::names::{self, Ethnicity};
 use super::numbers;
 use super::places::{Geography, Locality};
@@ -93,6 +94,18 @@ const NAMESAKES: usize = 64;
 /// Rate per 10,000 adults who share their name and date of birth with another adult.
 const NAMESAKE_RATE: u64 = 30;
 
+impl Family {
+    /// Returns the family's head and their partner as `(man, woman)`. Returns `None` if the head has no partner of the other sex.
+    pub fn couple(&self) -> Option<(&Person, &Person)> {
+        let head = self.members.first()?;
+        let partner = self.members.iter().find(|person| matches!(person.relation, "11" | "12"))?;
+        if head.who.man == partner.who.man {
+            return None;
+        }
+        Some(if head.who.man { (head, partner) } else { (partner, head) })
+    }
+}
+
 impl<'a> Population<'a> {
     /// Creates a population of `wanted` persons who live in `places` on the date `today`.
     pub fn new(places: &'a Geography, seed: u64, wanted: u64, today: Date) -> Self {
@@ -114,7 +127,7 @@ impl<'a> Population<'a> {
         }
         let dibao = benefits::dibao(place, members.len(), members.first().and_then(|head| head.died), self.today, &mut random);
         let mut family = Family { no: self.families, place, members, dibao };
-        leads::plant(self.seed, &mut family, self.today);
+        unserved::plant(self.seed, &mut family, self.today);
         family
     }
 

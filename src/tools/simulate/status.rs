@@ -159,16 +159,6 @@ pub fn veteran(seed: u64, person: &Person, urban: bool, today: Date) -> Option<&
     }
 }
 
-/// Returns a family's head and their partner as `(man, woman)`. Returns `None` if the head has no partner of the other sex.
-pub fn couple(family: &Family) -> Option<(&Person, &Person)> {
-    let head = family.members.first()?;
-    let partner = family.members.iter().find(|person| matches!(person.relation, "11" | "12"))?;
-    if head.who.man == partner.who.man {
-        return None;
-    }
-    Some(if head.who.man { (head, partner) } else { (partner, head) })
-}
-
 #[cfg(test)]
 mod tests {
     use time::macros::date;
@@ -208,7 +198,7 @@ mod tests {
                     assert!(disability.certificate.starts_with(&person.who.number));
                 }
             }
-            if let Some((man, woman)) = couple(&family) {
+            if let Some((man, woman)) = family.couple() {
                 couples += 1;
                 assert!(man.who.man && !woman.who.man);
             }

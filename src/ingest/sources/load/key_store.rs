@@ -72,7 +72,8 @@ impl KeyStore<'_> {
             return Ok(false);
         }
         if self.order(batch_keys).rank.date().is_some() {
-            loads::begin_late_load(tx, self.load_id(), self.load).await?;
+            loads::begin_late_load(tx, self.load_id(), &self.load.keys, &self.load.file, &self.load.day(), self.load.order)
+                .await?;
         }
         loads::advance_late_load(tx, self.load_id(), self.load.state()).await
     }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::{ReadOrder, load::Load};
+use crate::ReadOrder;
 use db::{Arg, Error, Row, Rows, Slices, Store, Tx};
 use model::{
     clock,
@@ -388,7 +388,14 @@ pub(crate) async fn add_unmatched(
 ///
 /// The late load copies that load's time, order and limit, and counts its rejected rows as unreadable, because they may have
 /// held the keys.
-pub(crate) async fn begin_late_load(tx: &mut Tx, id: LoadId<'_>, load: &Load) -> Result<(), Error> {
+pub(crate) async fn begin_late_load(
+    tx: &mut Tx,
+    id: LoadId<'_>,
+    keys: &str,
+    file: &str,
+    day: &str,
+    order: ReadOrder,
+) -> Result<(), Error> {
     // A load that has not finished deletes these keys itself.
     let sql = "INSERT INTO full_load (system, object, id, keys, file, state, sequence, occurred_at, unread, max_drop, known, vanished, \
                deleted, at, note, kind, position, file_rank, oldest) \
@@ -398,9 +405,15 @@ pub(crate) async fn begin_late_load(tx: &mut Tx, id: LoadId<'_>, load: &Load) ->
                AND (b.day > $7 OR b.file_rank > $8 AND b.file_rank <= $9 AND b.oldest < b.sequence) \
                ORDER BY b.day DESC, b.at DESC LIMIT 1 ON CONFLICT (system, object, id) DO NOTHING";
     // Append 99, so that no day of a month sorts after that month.
-    let (day, rank) = (format!("{}99", load.day()), load.order.rank);
-    let (keys, file) = (load.keys.as_str().into(), load.file.as_str().into());
-    let args = id.args_with([keys, file, clock::millis().into(), day.into(), rank.0.into(), (rank.0 | NUMBER_MASK).into()]);
+    let (day, rank) = (format!("{day}99"), order.rank);
+    let args = id.args_with([
+        keys.into(),
+        file.into(),
+        clock::millis().into(),
+        day.into(),
+        rank.0.into(),
+        (rank.0 | NUMBER_MASK).into(),
+    ]);
     tx.execute(sql, &args).await.map(drop)
 }
 

@@ -7,7 +7,8 @@ use time::Date;
 use super::{DueMarks, FactBatch, FactGraph, Scope};
 use crate::{
     repository,
-    resident::{self, AGE_OF_MAJORITY, Resident},
+    resident::{self, AGE_OF_MAJORITY},
+    unit::Resident,
 };
 use db::Error;
 use identity::index::{IdentityKeys, birth_dates};

@@ -14,7 +14,6 @@ use crate::{
     places::Geography,
     population::{Family, Person},
     random::Random,
-    status,
     truth::{GroundTruth, RowRef},
     write::soap::SoapPageWriter,
 };
@@ -121,7 +120,7 @@ impl SimulatedSystem for ChildAdoption {
             let (adopted, needy) = (random.chance(ADOPTED), random.chance(IN_NEED));
             if years < 14
                 && adopted
-                && let Some(parents) = status::couple(family)
+                && let Some(parents) = family.couple()
             {
                 self.adopted(child, family, parents, truth)?;
             } else if years < 18 && needy && family.members.len() == 2 {

@@ -14,7 +14,6 @@ use crate::{
     places::Geography,
     population::{Family, Person},
     random::Random,
-    status,
     truth::{GroundTruth, RowRef},
     write::{
         dump::Dialect,
@@ -110,7 +109,7 @@ impl Marriage {
         let covered = ["urban-case", "rural-case"].iter().any(|case| truth.shared_fact(case, head.who.no).is_some());
         let alive = |pair: &(&Person, &Person)| pair.0.died.is_none() && pair.1.died.is_none();
         let grown = |pair: &(&Person, &Person)| age(pair.0.who.birth, self.context.today) > 22;
-        match status::couple(family).filter(alive).filter(grown).filter(|_| covered && random.chance(DIVORCED_RATE)) {
+        match family.couple().filter(alive).filter(grown).filter(|_| covered && random.chance(DIVORCED_RATE)) {
             Some(pair) => {
                 let day = skip_weekend(days_before(self.context.today, random.between(3, 30)));
                 self.row(family, Couple { man: pair.0, woman: pair.1 }, "IB", day, &mut random, truth)
@@ -173,7 +172,7 @@ impl Marriage {
 impl SimulatedSystem for Marriage {
     async fn family(&mut self, family: &Family, truth: &mut GroundTruth) -> Result<(), Error> {
         let mut random = Random::new(self.context.seed, SLUG, family.no);
-        if let Some(pair) = status::couple(family).filter(|_| random.chance(REGISTERED_RATE)) {
+        if let Some(pair) = family.couple().filter(|_| random.chance(REGISTERED_RATE)) {
             self.couple(family, pair, &mut random, truth)?;
         }
         self.recent_divorce(family, truth)?;
