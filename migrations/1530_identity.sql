@@ -1,7 +1,8 @@
 -- The search finds a person under every name that a source holds, so a person has several entries. The index is built again.
-ALTER TABLE person_find RENAME TO person_find_old;
+CREATE TABLE person_find_old AS SELECT person_key, hash FROM person_find WHERE hash <> '';
+DROP TABLE person_find;
 CREATE TABLE person_find (person_key TEXT NOT NULL, hash TEXT NOT NULL, PRIMARY KEY (person_key, hash));
-INSERT INTO person_find (person_key, hash) SELECT person_key, hash FROM person_find_old WHERE hash <> '';
+INSERT INTO person_find (person_key, hash) SELECT person_key, hash FROM person_find_old;
 DROP TABLE person_find_old;
 CREATE INDEX person_find_hash ON person_find (hash);
 UPDATE person_find_mark SET turn = -1, person_key = '';

@@ -26,13 +26,15 @@ async fn losing_the_embedded_bus_folder_loses_no_delivery() {
     merge_two(&hub).await;
     signal("-TERM", &child.id().unwrap().to_string()).await;
     assert_clean_exit(&hub, &mut child).await;
-    let waiting = total(&hub.books().await, "in_flight");
+    let waiting = hub.books().await;
 
     fs::remove_dir_all(hub.data().join("bus")).unwrap();
     stub.set_unavailable(false);
     drain(&hub).await;
     let books = assert_exactly_once(&hub, &stub).await;
-    assert_eq!(total(&books, "delivered"), waiting, "{books:?}");
+    assert_eq!(books["fund-payment"]["delivered"], waiting["fund-payment"]["in_flight"], "{books:?}");
+    // Linking a payee by account may add a merge after the restart.
+    assert!(total(&books, "delivered") >= total(&waiting, "in_flight"), "{books:?}");
 }
 
 async fn ledger(hub: &HubFolder) -> Vec<Value> {
