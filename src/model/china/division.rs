@@ -176,7 +176,7 @@ pub fn all() -> Vec<&'static Division> {
 /// Validates an administrative division code of Jilin with 6, 9 or 12 digits, and pads it to twelve. Any township or village
 /// code of a known county is accepted.
 pub fn normalise(value: &str) -> Result<String, InvalidValue> {
-    let code = text::compact_upper(value, 12);
+    let code = compact(value);
     let number = widen(&code).ok_or_else(|| invalid("the division code has an invalid format"))?;
     nearest(number).map(|_| format!("{number:012}")).ok_or_else(|| invalid("no division ever had this code"))
 }
@@ -184,7 +184,7 @@ pub fn normalise(value: &str) -> Result<String, InvalidValue> {
 /// Validates a division code and pads it to twelve digits like [`normalise`], but also accepts well-formed codes of other
 /// provinces, which the table does not list. For registered residences and places of origin.
 pub fn normalise_anywhere(value: &str) -> Result<String, InvalidValue> {
-    let code = text::compact_upper(value, 12);
+    let code = compact(value);
     let number = widen(&code).ok_or_else(|| invalid("the division code has an invalid format"))?;
     let foreign = !code.starts_with(JILIN) && is_province(&code);
     if foreign || nearest(number).is_some() {
@@ -192,6 +192,15 @@ pub fn normalise_anywhere(value: &str) -> Result<String, InvalidValue> {
     } else {
         Err(invalid("no division ever had this code"))
     }
+}
+
+/// Removes spaces, and the `.0` that a code gets when a program has stored it as a floating-point number.
+fn compact(value: &str) -> String {
+    let whole = value
+        .trim_end()
+        .split_once('.')
+        .filter(|(_, decimals)| !decimals.is_empty() && decimals.bytes().all(|digit| digit == b'0'));
+    text::compact_upper(whole.map_or(value, |(whole, _)| whole), 12)
 }
 
 /// Returns the code of a county's township, looked up by name. The type suffix may be omitted if the name is still unique

@@ -10,6 +10,8 @@ pub const MONEY: Code = Code::new(3106);
 
 /// The exclusive upper limit of an amount, 10^10: canonical records allow ten digits before the point.
 const LIMIT: Decimal = Decimal::from_parts(1_410_065_408, 2, 0, false, 0);
+/// A difference below this, 10^-8 yuan, comes from binary arithmetic: 1130.45 - 1122.35 is 8.10000000000014 in a spreadsheet.
+const FLOAT_NOISE: Decimal = Decimal::from_parts(1, 0, 0, false, 8);
 /// The maximum length of an amount string. Longer input is rejected.
 const MAX_LENGTH: usize = 40;
 
@@ -51,10 +53,12 @@ pub fn yuan(value: &str) -> Result<String, InvalidValue> {
         .then_some(&digits)
         .and_then(|digits| digits.parse().ok())
         .ok_or_else(|| InvalidValue::new(MONEY, "the amount is not a decimal number", EXPECTED))?;
-    if amount.normalize().scale() > 2 {
-        return Err(InvalidValue::new(MONEY, "the amount has more than two decimals", EXPECTED));
+    let rounded = amount.round_dp(2);
+    if (amount - rounded).abs() >= FLOAT_NOISE {
+        let expected = "at most two decimals. A spreadsheet cell may hold more than it shows: put ROUND(…, 2) around its formula";
+        return Err(InvalidValue::new(MONEY, "the amount has more than two decimals", expected));
     }
-    render(amount, EXPECTED)
+    render(rounded, EXPECTED)
 }
 
 /// Prepares an amount of money for parsing: converts it to half-width, expands lossless scientific notation and removes spaces.

@@ -167,6 +167,8 @@ fn compact(text: &str) -> Result<([u8; 18], usize), InvalidValue> {
         let slot = chars.get_mut(length).ok_or_else(|| invalid("the identity number has a wrong length"))?;
         *slot = match super::text::half_width(c).to_ascii_uppercase() {
             c @ ('0'..='9' | 'X') => c as u8,
+            // Chinese input methods offer these for the check character.
+            '×' | 'Ⅹ' | 'ⅹ' => b'X',
             _ => return Err(invalid("the identity number has a character that is not a digit")),
         };
         length += 1;

@@ -9,16 +9,17 @@ use super::private_use::{is_private, standard};
 /// The middle dot of names, U+00B7.
 const MIDDLE_DOT: char = '\u{b7}';
 
-/// Normalises a name or short label: applies NFKC, removes all whitespace, unifies middle dots to U+00B7, and maps private
+/// Normalises a name or short label: applies NFKC, removes all whitespace, unifies middle dots to U+00B7, and maps radicals and private
 /// use characters to standard ones. Not for sentences, whose words it would join.
 pub fn nfkc(text: &str) -> Cow<'_, str> {
-    let plain = !text.chars().any(|c| c.is_whitespace() || is_dot(c) || is_invisible(c) || is_private(c) || c == '.');
+    let plain =
+        !text.chars().any(|c| c.is_whitespace() || is_dot(c) || is_invisible(c) || is_private(c) || is_radical(c) || c == '.');
     if plain && is_nfkc_quick(text.chars()) == IsNormalized::Yes {
         return Cow::Borrowed(text);
     }
     let normalised: String = text
         .chars()
-        .map(|c| if is_dot(c) { MIDDLE_DOT } else { standard(c) })
+        .map(|c| if is_dot(c) { MIDDLE_DOT } else { standard(without_radical(c)) })
         .nfkc()
         .filter(|c| !c.is_whitespace() && !is_invisible(*c))
         // Recompose, because removing a space may put an accent next to a letter.
@@ -66,14 +67,16 @@ const RADICALS: [&str; 2] =
 /// Removes invisible characters ([`is_non_printing`]) from pasted text and replaces look-alike radicals. For searching and
 /// comparing, never for building keys.
 pub fn visible_text(text: &str) -> String {
-    let whole = |c: char| {
-        let mut pairs = RADICALS[0].chars().zip(RADICALS[1].chars());
-        pairs.find(|(radical, _)| *radical == c).map_or(c, |(_, character)| character)
-    };
-    text.chars()
-        .filter(|c| !is_non_printing(*c))
-        .map(|c| if matches!(c, '\u{2e80}'..='\u{2eff}') { whole(c) } else { c })
-        .collect()
+    text.chars().filter(|c| !is_non_printing(*c)).map(without_radical).collect()
+}
+
+fn is_radical(c: char) -> bool {
+    matches!(c, '\u{2e80}'..='\u{2eff}')
+}
+
+fn without_radical(c: char) -> char {
+    let mut pairs = RADICALS[0].chars().zip(RADICALS[1].chars()).take_while(|_| is_radical(c));
+    pairs.find(|(radical, _)| *radical == c).map_or(c, |(_, character)| character)
 }
 
 /// Normalises a name for comparison: removes whitespace and invisible characters, applies NFKC, and unifies middle dots and
@@ -85,6 +88,19 @@ pub fn comparison_form(name: &str) -> String {
 /// Returns whether a spreadsheet would evaluate this text as a formula.
 pub fn is_formula(text: &str) -> bool {
     text.starts_with(['=', '+', '-', '@', '\t', '\r'])
+}
+
+/// Returns whether a spreadsheet would misread a CSV value as a formula or a date, or drop its leading or trailing digits.
+pub fn is_misread(text: &str) -> bool {
+    // A spreadsheet shows longer numbers in scientific notation.
+    const MAX_EXACT_DIGITS: usize = 11;
+    let digits = text.bytes().filter(u8::is_ascii_digit).count();
+    let numeric = digits > 0 && text.bytes().all(|byte| byte.is_ascii_digit() || b" ./eE".contains(&byte));
+    let padded = text.len() > 1 && text.starts_with('0') && !text.starts_with("0.");
+    // A spreadsheet would turn 24:00 into the next day.
+    is_formula(text)
+        || text.ends_with(" 24:00")
+        || numeric && (padded || digits > MAX_EXACT_DIGITS || text.contains(['/', 'e', 'E']))
 }
 
 /// Masks a value for display: `220105********0042`, `138****5678`, `张*`.
@@ -263,10 +279,11 @@ mod tests {
 
     #[test]
     fn comparison_form_cleans_pasted_names_but_nfkc_does_not() {
-        for name in ["\u{202d}马玉龙\u{202c}", "马\u{ad}玉\u{fe00}龙\0", "\u{2ee2}\u{2f5f}\u{2ef0}", "马玉\u{e0100}龙"] {
+        for name in ["\u{202d}马玉龙\u{202c}", "马\u{ad}玉\u{fe00}龙\0", "马玉\u{e0100}龙"] {
             assert_eq!(comparison_form(name), "马玉龙");
             assert_ne!(nfkc(name), "马玉龙", "stored keys depend on `nfkc`");
         }
+        assert_eq!(nfkc("\u{2ee2}\u{2f5f}\u{2ef0}"), "马玉龙");
         assert_eq!(RADICALS[0].chars().count(), RADICALS[1].chars().count());
     }
 }
