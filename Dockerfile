@@ -5,12 +5,12 @@
 #
 # For both kinds of processors: docker buildx build --platform linux/amd64,linux/arm64 …
 # Without network: scripts/release/vendor.sh first, then  docker build --network=none -t civilhub .
-# With sources through ODBC: --build-arg FEATURES=odbc --target odbc  (needs the network; Debian under it, for drivers)
+# With sources through ODBC: --build-arg FEATURES=kafka,odbc --target odbc  (needs the network; Debian under it, for drivers)
 
 ARG RUST_IMAGE=rust:1.100-bookworm
 
 FROM ${RUST_IMAGE} AS build
-ARG FEATURES=""
+ARG FEATURES="kafka"
 WORKDIR /src
 # hadolint ignore=DL3008
 RUN case ",${FEATURES}," in *,odbc,*) \

@@ -53,7 +53,7 @@ lint: lint/$(call variant,clippy) ## Run one static check
 
 lint/clippy: ## Clippy, with and without the optional features (default)
 	cargo clippy -- -D warnings
-	cargo clippy --workspace --all-targets --features odbc,faults -- -D warnings
+	cargo clippy --workspace --all-targets --features odbc,kafka,faults -- -D warnings
 
 lint/scripts: ## ruff, mypy, shellcheck and tsc on scripts that are not exempt
 	scripts/ci/lint_scripts.sh

@@ -1210,6 +1210,18 @@ CREATE TABLE partner_sent (
 );
 CREATE INDEX partner_sent_at ON partner_sent (partner, at);
 
+-- Owner: src/delivery/connectors/repository.rs
+-- The encrypted rows of the spreadsheet files that partners have received today.
+CREATE TABLE partner_sheet (
+    partner TEXT NOT NULL,
+    dataset TEXT NOT NULL,
+    day TEXT NOT NULL,
+    part BIGINT NOT NULL,
+    first_row BIGINT NOT NULL,
+    body TEXT NOT NULL,
+    PRIMARY KEY (day, partner, dataset, part, first_row)
+);
+
 -- Owner: src/identity/repository/persons.rs
 -- The master person index: one row for each person, with an encrypted profile.
 CREATE TABLE person (
@@ -1244,6 +1256,7 @@ CREATE TABLE person_event (
     PRIMARY KEY (person_key, event_id)
 );
 
+-- Owner: src/identity/repository/persons.rs
 -- The search index of persons, by a keyed hash of the name and the end of the ID number.
 CREATE TABLE person_find (
     person_key TEXT NOT NULL,

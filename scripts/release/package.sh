@@ -8,7 +8,8 @@ scripts/common/install.sh dpkg-dev binutils lintian >&2
 
 program=${CIVILHUB_BIN:-}
 if [ -z "$program" ]; then
-  cargo build --release --locked --bin civilhub
+  scripts/common/install.sh make libssl-dev zlib1g-dev >&2
+  cargo build --release --locked --bin civilhub --features kafka
   program=${CARGO_TARGET_DIR:-target}/release/civilhub
 fi
 # It is also run in another folder.
@@ -53,7 +54,7 @@ ln -s /usr/share/civilhub/partners "$tree/etc/civilhub/partners/examples"
 mv "$work/init/civilhub.toml" "$share/civilhub/"
 mv "$work/init/config/partners/examples" "$share/civilhub/partners"
 
-scripts/release/sbom.py "$docs"
+scripts/release/sbom.py "$docs" kafka
 install -m 644 packaging/copyright "$docs/"
 gzip -9nc CHANGELOG.md >"$docs/CHANGELOG.md.gz"
 printf 'civilhub (%s) stable; urgency=medium\n\n  * What changed is in CHANGELOG.md.gz.\n\n -- %s  %s\n' "$version" \

@@ -15,8 +15,8 @@ cargo fuzz --version >/dev/null 2>&1 || cargo install cargo-fuzz --locked
 [ fuzz/Cargo.lock -nt Cargo.lock ] || cp Cargo.lock fuzz/Cargo.lock
 
 # The seeds are made from the samples of the adapters, by the build of `make test`.
-scripts/common/install.sh unixodbc-dev
-CIVILHUB_FUZZ_CORPUS=$PWD/fuzz/corpus cargo test --quiet --workspace --features odbc,faults --test it -- fuzz::seeds_are_written
+scripts/common/install.sh make libssl-dev zlib1g-dev unixodbc-dev
+CIVILHUB_FUZZ_CORPUS=$PWD/fuzz/corpus cargo test --quiet --workspace --features odbc,kafka,faults --test it -- fuzz::seeds_are_written
 
 targets=("$@")
 if [ ${#targets[@]} -eq 0 ]; then

@@ -94,10 +94,11 @@ fn source_warnings(spec: &AdapterSpec, store: &Store) -> Vec<String> {
     lint::source_option_errors(spec, store).iter().map(|fault| format!("`{}` will not be read: {fault}", spec.slug)).collect()
 }
 
-/// Returns errors for webhook URLs, keys and certificates that a running hub would reject.
+/// Returns errors for the URLs, keys and certificates of webhooks and connectors that a running hub would reject.
 fn webhook_errors(definitions: &HubDefinitions) -> Vec<Fault> {
     let webhook = |partner: &Partner| match &partner.transport {
         Transport::Webhook(settings) => Webhook::new(settings).err(),
+        Transport::Connector(settings) => connectors::check(settings).err().map(|fault| vec![fault]),
         _ => None,
     };
     let of = |partner: &Partner| {

@@ -101,8 +101,8 @@ impl PartnerDelivery {
         let live = worker(hub, partner, target(hub, partner).await?, self.control.clone());
         let (resend_target, _) = target(hub, partner).await?;
         let resends = Arc::new(with_batches(hub, partner, live.lane.second_lane(resend_target), "resend"));
-        let uses_mailbox = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_));
-        let mut loops = vec![live.run(cancel.clone()), on_request::run(Arc::clone(hub), resends, uses_mailbox, cancel.clone())];
+        let needs_new_ids = matches!(partner.transport, Transport::Mailbox(_) | Transport::Files(_) | Transport::Connector(_));
+        let mut loops = vec![live.run(cancel.clone()), on_request::run(Arc::clone(hub), resends, needs_new_ids, cancel.clone())];
         if let Transport::Files(settings) = &partner.transport {
             loops.push(Arc::new(FileTarget::open(hub, &partner.slug, &settings.folder)?).listen(cancel.clone()));
         }

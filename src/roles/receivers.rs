@@ -15,7 +15,10 @@ use dispatcher::{
 use errors::Fault;
 use lake::{LakeOptions, LakeTarget};
 use model::{
-    agreements::partner::{Partner, Transport},
+    agreements::{
+        connector::ConnectorKind,
+        partner::{Partner, Transport},
+    },
     event::{Delivery, Outcome, SubscriptionId, Target},
 };
 use runtime::Hub;
@@ -102,6 +105,11 @@ pub(super) async fn target(hub: &Arc<Hub>, partner: &Partner) -> Result<(Box<dyn
             let webhook = Webhook::new(settings)?.for_endpoint(&partner.slug);
             let webhook = ConfiguredWebhook::new(hub, partner, webhook).await.map_err(|error| vec![error.fault()])?;
             (Box::new(webhook), at_once)
+        }
+        Transport::Connector(settings) => {
+            let linger =
+                if let ConnectorKind::Spreadsheet(files) = &settings.kind { Linger::fixed(files.linger) } else { at_once };
+            (connectors::open(hub, partner, settings).map_err(|fault| vec![fault])?, linger)
         }
         Transport::Files(settings) => {
             (Box::new(FileTarget::open(hub, &partner.slug, &settings.folder)?), Linger::fixed(settings.linger))

@@ -80,6 +80,7 @@ fn settings(url: &str) -> Settings {
         batch: 1,
         code: None,
         good: Vec::new(),
+        headers: Vec::new(),
         ca_file: None,
     }
 }

@@ -166,8 +166,14 @@ fn modules_do_not_import_each_other_in_a_cycle() {
 
 /// Returns the path and code of each product file that may talk to the hub's database.
 fn database_clients() -> Vec<(String, String)> {
-    // These hold the SQL for source systems' databases, and for databases in general.
-    let exempt = ["src/ingest/sources/sql", "src/tools/simulate", "src/bench/adapters/tables.rs", "src/platform/db"];
+    // These hold the SQL for the databases of source systems and partners, and for databases in general.
+    let exempt = [
+        "src/ingest/sources/sql",
+        "src/delivery/connectors/sql",
+        "src/tools/simulate",
+        "src/bench/adapters/tables.rs",
+        "src/platform/db",
+    ];
     let is_client =
         |path: &Path| !is_test(path) && (is_repository(path) || !exempt.iter().any(|folder| path.starts_with(folder)));
     let sources = files("src", ".rs").into_iter().filter(|(path, _)| is_client(path));

@@ -17,7 +17,7 @@ use adapter::{
         dry_run::{DryRunReport, look},
         job::{self, RereadJob, RereadRequest},
     },
-    spec::{AdapterSpec, SourceKind},
+    spec::AdapterSpec,
 };
 use db::Store;
 use errors::{Fault, Faults};
@@ -82,7 +82,7 @@ pub(super) struct AuditArgs {
 pub(super) async fn audit(global: &Global, dir: &Path, args: AuditArgs) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
     let spec = Arc::new(find(dir, &args.system)?);
-    if spec.kind == SourceKind::HttpPush {
+    if spec.kind.is_sent() {
         let fault =
             Fault::new(job::INVALID_REQUEST, format!("`{}` pushes its data, so there is no source to compare with", spec.slug));
         return Err(fault.hint("ask the sender for its own count, and compare it with `civilhub books`").into());
@@ -152,7 +152,7 @@ async fn request_reread(
         }
         None => output::say!("a reread of `{slug}` is already running, so nothing was added"),
     }
-    if spec.kind == SourceKind::HttpPush {
+    if spec.kind.is_sent() {
         output::say!(
             "this system pushes its data, so the hub has only the rejected rows. The sender may send the others again \
              under the same ids"

@@ -160,7 +160,7 @@ impl Mapping {
     /// Reads the source object (table or API endpoint) named `object`, or all of them if it is `None`.
     async fn live(&mut self, config: &Config, object: Option<&str>, limit: usize) -> anyhow::Result<ExitCode> {
         let spec = self.spec.clone();
-        if matches!(spec.kind, SourceKind::File | SourceKind::HttpPush) {
+        if spec.kind == SourceKind::File || spec.kind.is_sent() {
             let fault = Fault::new(
                 NOT_QUERYABLE,
                 format!("`{}` cannot be queried, because it pushes its rows or sends files", spec.slug),

@@ -5,6 +5,7 @@ mod backfill;
 mod call;
 mod conformance;
 mod dataschema;
+mod ddl;
 mod explain;
 mod keys;
 mod list;
@@ -74,6 +75,8 @@ enum Command {
     Rekey(rekey::Args),
     /// Show the URL in `dataschema` of a partner's events, or move the partner to the hub's current URL.
     Dataschema(dataschema::Args),
+    /// Print the SQL that creates the tables of a partner with the transport `sql`.
+    Ddl(ddl::Args),
     /// Start a sandbox hub with fictional citizens, simulated banks, and outcomes forced by ID number.
     Sandbox(sandbox::Args),
     /// Check what a partner has demonstrated in the sandbox, and issue a signed certificate if all checks pass. Give the
@@ -109,6 +112,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Backfill(args) => backfill::run(global, args).await,
         Command::Rekey(args) => rekey::run(global, args).await,
         Command::Dataschema(args) => Box::pin(dataschema::run(global, args)).await,
+        Command::Ddl(args) => ddl::run(global, &args),
         Command::Sandbox(args) => sandbox::run(global, args).await,
         Command::Conformance(args) => conformance::run(global, args).await,
         Command::Client { language } => {

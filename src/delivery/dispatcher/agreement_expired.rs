@@ -64,7 +64,7 @@ impl Worker {
         self.agreements.partner(self.subscription.as_str()).is_some_and(|partner| match &partner.transport {
             Transport::Lake => true,
             Transport::Mailbox(_) => partner.endpoint_networks.is_empty(),
-            Transport::Webhook(_) | Transport::Files(_) => false,
+            Transport::Webhook(_) | Transport::Files(_) | Transport::Connector(_) => false,
         })
     }
 }

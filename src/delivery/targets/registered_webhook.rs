@@ -52,6 +52,7 @@ impl RegisteredWebhook {
         let secrets: Result<Vec<_>, _> = sealed.map(|sealed| db::sealed::open(&self.hub.keys, sealed)).collect();
         let secrets = secrets.map_err(|error| error.fault())?.into_iter().flat_map(String::from_utf8).map(SecretString::from);
         let settings = Settings {
+            headers: Vec::new(),
             url,
             allow: self.networks.clone(),
             signing: Signing::Ed25519,

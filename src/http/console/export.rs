@@ -8,13 +8,11 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rust_xlsxwriter::{Format, FormatAlign, FormatBorder, Workbook, Worksheet, XlsxError};
 
 use super::parts::{Cell, Page, Part, Table};
-use model::china::text::is_formula;
+use model::china::text::is_misread;
 
 const XLSX: &str = "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet";
 /// Excel's paper size code for A4.
 const A4: u8 = 9;
-/// Maximum number of digits that a spreadsheet shows before it switches to scientific notation.
-const MAX_EXACT_DIGITS: usize = 11;
 /// Maximum column width in characters. Longer text wraps within its cell.
 const MAX_COLUMN_WIDTH: usize = 40;
 
@@ -146,17 +144,6 @@ fn page_workbook(page: &Page) -> Result<Vec<u8>, XlsxError> {
 /// Chinese.
 fn display_width(text: &str) -> usize {
     text.chars().map(|c| if c.is_ascii() { 1 } else { 2 }).sum()
-}
-
-/// Returns whether a spreadsheet would misread a string as a formula or a date, or drop its leading or trailing digits.
-fn is_misread(text: &str) -> bool {
-    let digits = text.bytes().filter(u8::is_ascii_digit).count();
-    let numeric = digits > 0 && text.bytes().all(|byte| byte.is_ascii_digit() || b" ./eE".contains(&byte));
-    let padded = text.len() > 1 && text.starts_with('0') && !text.starts_with("0.");
-    // A spreadsheet would turn 24:00 into the next day.
-    is_formula(text)
-        || text.ends_with(" 24:00")
-        || numeric && (padded || digits > MAX_EXACT_DIGITS || text.contains(['/', 'e', 'E']))
 }
 
 /// Builds a CSV file for spreadsheets, with a byte order mark and an apostrophe before any value that would be misread.

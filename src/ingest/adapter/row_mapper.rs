@@ -6,7 +6,7 @@ use time::OffsetDateTime;
 
 use crate::{
     event::EventMaker,
-    spec::{AdapterSpec, FileNameCache, SourceKind},
+    spec::{AdapterSpec, FileNameCache},
 };
 use db::Error;
 use errors::{Code, Fault};
@@ -81,7 +81,7 @@ impl RowMapper {
     pub fn order(&self, batch: &Batch, index: usize) -> ReadOrder {
         batch.order.get(index).copied().unwrap_or_else(|| {
             // The origin of a polled row ends with a fingerprint of its content.
-            let row = batch.rows[index].origin.rsplit_once('/').filter(|_| self.spec.kind != SourceKind::HttpPush);
+            let row = batch.rows[index].origin.rsplit_once('/').filter(|_| !self.spec.kind.is_sent());
             let position = self.first_position + i64::try_from(index).unwrap_or_default();
             ReadOrder { position, rank: row.map(|(row, _)| Rank::of_row(row)).unwrap_or_default() }
         })

@@ -150,16 +150,37 @@ fn rows(spec: &AdapterSpec, object: &ObjectSpec, path: &Path, input: &Opener<'_>
         input()?.take(MAX_RESPONSE_BYTES).read_to_end(&mut bytes).map_err(unreadable)?;
         return Ok(Box::new(InMemoryRows(soap::rows_of(&ObjectOptions::from(object), &bytes)?.into_iter())));
     }
+    if spec.kind.is_queue() {
+        return queue_rows(object, path, input);
+    }
     let format = format_of(spec, object, path)?;
     format.verify(&mut *input()?)?;
     format.rows(input()?)
+}
+
+/// Decodes the sample of a queue, which is one message, or one on each line of an `.ndjson` file.
+fn queue_rows(object: &ObjectSpec, path: &Path, input: &Opener<'_>) -> Result<Box<dyn RowReader>, Vec<Fault>> {
+    let mut bytes = Vec::new();
+    input()?.take(MAX_RESPONSE_BYTES).read_to_end(&mut bytes).map_err(|error| vec![formats::read_failed_error(&error)])?;
+    let (format, has_lines, mut rows) =
+        (sources::queue::MessageFormat::of(&object.options), has_extension(path, "ndjson"), Vec::new());
+    for message in bytes.split(|byte| has_lines && *byte == b'\n').filter(|message| !message.trim_ascii().is_empty()) {
+        for data in format.rows(message, &[], &object.key)? {
+            rows.push(Ok(formats::DecodedRow {
+                number: rows.len() as u64 + 1,
+                data: data.into(),
+                meta: mapping::data::empty_metadata(),
+            }));
+        }
+    }
+    Ok(Box::new(InMemoryRows(rows.into_iter())))
 }
 
 fn has_extension(path: &Path, expected: &str) -> bool {
     path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(expected))
 }
 
-/// A row reader over the already decoded rows of a SOAP response.
+/// A row reader over the already decoded rows of a SOAP response or of messages.
 struct InMemoryRows(IntoIter<Result<formats::DecodedRow, formats::BadRow>>);
 
 impl RowReader for InMemoryRows {
@@ -176,6 +197,10 @@ fn format_of(spec: &AdapterSpec, object: &ObjectSpec, path: &Path) -> Result<Arc
         load::strip(&mut options);
         options.insert("key".to_owned(), object.key.clone().into());
         add_sibling_row_paths(&mut options, spec.objects.iter().map(|other| &other.options));
+        // Samples are read without the configuration, so only the environment can supply the password.
+        let mut password = spec.source.clone();
+        password.retain(|name, _| name == sources::file::ARCHIVE_PASSWORD);
+        options.extend(sources::secrets::resolve(&password, &std::collections::BTreeMap::new()).unwrap_or_default());
         return Ok(parse_file_options(&options)?.format);
     }
     if spec.kind == SourceKind::HttpPush && has_extension(path, "xml") {

@@ -29,6 +29,18 @@ const TAIL: u64 = 22 + 65_535;
 /// An entry count up to which the central directory is cheap to load.
 const SMALL_TABLE: usize = 1000;
 const END_RECORD: &[u8] = b"PK\x05\x06";
+pub const GZIP_SIGNATURE: &[u8] = b"\x1f\x8b";
+const OTHER_ARCHIVES: [(&[u8], &str); 3] = [(b"7z\xbc\xaf\x27\x1c", "7z"), (b"Rar!\x1a\x07", "RAR"), (GZIP_SIGNATURE, "gzip")];
+
+/// Decompresses gzip data. Returns `None` if the result is longer than `limit` bytes.
+///
+/// # Errors
+/// The data is damaged or truncated.
+pub fn gunzip(packed: impl Read, limit: u64) -> std::io::Result<Option<Vec<u8>>> {
+    let mut bytes = Vec::new();
+    let length = flate2::read::MultiGzDecoder::new(packed).take(limit.saturating_add(1)).read_to_end(&mut bytes)?;
+    Ok((length as u64 <= limit).then_some(bytes))
+}
 
 /// The decompression limits for one container.
 #[derive(Debug, Clone, Copy)]
@@ -71,9 +83,6 @@ impl InflateBudget {
     /// # Errors
     /// [`LIMIT`] if the header declares too many bytes, [`BROKEN`] for an entry that is encrypted or not deflated.
     pub fn stream<'a, R: Read + Seek>(&'a mut self, entry: &'a mut ZipFile<'_, R>) -> Result<Inflater<'a>, Fault> {
-        if entry.encrypted() {
-            return Err(broken("an entry is encrypted").hint("send it without a password"));
-        }
         if !matches!(entry.compression(), CompressionMethod::Stored | CompressionMethod::Deflated) {
             return Err(broken("an entry uses an unsupported compression method").expected("stored or deflated entries"));
         }
@@ -143,6 +152,13 @@ pub fn open<R: Read + Seek>(mut input: R, limits: &Limits) -> Result<ZipArchive<
     input.by_ref().take(TAIL).read_to_end(&mut tail).map_err(unreadable)?;
     let ends: Vec<usize> = find(&tail, END_RECORD).collect();
     if ends.is_empty() {
+        let mut start = Vec::new();
+        input.rewind().and_then(|()| input.by_ref().take(6).read_to_end(&mut start)).map_err(unreadable)?;
+        if let Some((_, name)) = OTHER_ARCHIVES.iter().find(|(signature, _)| start.starts_with(signature)) {
+            return Err(broken(&format!("the file is a {name} archive"))
+                .expected("a zip archive")
+                .hint("have it packed as a zip archive"));
+        }
         return Err(broken("the ZIP end-of-central-directory record is missing")
             .expected("a zip archive")
             .hint("the file is truncated or has the wrong extension"));

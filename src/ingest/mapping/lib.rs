@@ -39,7 +39,7 @@ pub mod names;
 pub mod output;
 mod reference;
 pub mod required;
-mod row;
+pub mod row;
 mod run;
 mod unlisted;
 

@@ -18,3 +18,12 @@ pub struct Row {
     /// Metadata such as the file's header fields or the receive time. The mapping script sees it as `%`.
     pub meta: RowMetadata,
 }
+
+/// The column that is `"true"` in a row that change data capture reports as deleted. The name is Debezium's.
+pub const DELETED_COLUMN: &str = "__deleted";
+
+impl Row {
+    pub fn is_deleted(&self) -> bool {
+        self.data.cells().is_none() && self.data.text(DELETED_COLUMN) == Some("true")
+    }
+}

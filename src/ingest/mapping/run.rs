@@ -23,6 +23,7 @@ use super::{
     functions, input, invisible_chars, locate_at_row, output, reference,
 };
 use errors::Fault;
+use model::event::Op;
 use model::{china::keyed_hash::KeyedHash, clock};
 
 /// The base step budget of a row. Each value in the row adds [`STEPS_PER_VALUE`], so that long nested lists are allowed.
@@ -109,7 +110,13 @@ impl Mapper {
     /// Runs the mapping script on one source row and returns the canonical records that it produces. Returns the errors instead
     /// if the script fails or any record is invalid.
     pub fn run(&self, runtime: &mut MapRuntime, row: &Row) -> Result<Vec<Mapped>, Vec<Fault>> {
-        self.run_once(runtime, row).or_else(|faults| self.retry_without_invisible_chars(runtime, row, faults))
+        let mut outputs =
+            self.run_once(runtime, row).or_else(|faults| self.retry_without_invisible_chars(runtime, row, faults))?;
+        // A script that does not check for deletions must not store a deleted row again.
+        if row.is_deleted() {
+            outputs.iter_mut().filter(|output| output.op == Op::Upsert).for_each(|output| output.op = Op::Delete);
+        }
+        Ok(outputs)
     }
 
     /// Maps a rejected row again after removing invisible characters from the cells that caused the rejection. Returns the

@@ -22,6 +22,7 @@ pub mod live;
 pub mod load;
 pub mod login_backoff;
 mod object_sample;
+pub mod queue;
 pub mod repository;
 mod row_fingerprints;
 pub mod secrets;
@@ -44,7 +45,7 @@ pub const REFUSED: Code = Code::new(2002);
 pub const UNKNOWN_KIND: Code = Code::new(2005);
 
 /// The valid values of `kind`.
-pub const KINDS: [&str; 5] = ["sql", "file", "http_pull", "http_push", "soap"];
+pub const KINDS: [&str; 7] = ["sql", "file", "http_pull", "http_push", "soap", "amqp", "kafka"];
 
 /// A failure of a whole source, as opposed to an error in one row.
 #[derive(Debug, thiserror::Error)]
@@ -199,6 +200,8 @@ pub fn open(
         "file" => file::open(system, &source, objects, context),
         "http_pull" => http_pull::open(system, &source, objects, &context.env),
         "soap" => soap::open(system, &source, objects, unresolved),
+        "amqp" => queue::open_amqp(system, &source, objects),
+        "kafka" => queue::open_kafka(system, &source, objects),
         "http_push" => http_push::open(system, unresolved, objects, context).map(|_| Vec::new()),
         other => Err(vec![options::unknown_name(UNKNOWN_KIND, "source kind", other, &KINDS)]),
     }
@@ -221,7 +224,7 @@ pub struct RereadScope {
 }
 
 /// Creates the sources of one system for a reread, one per source object. File sources read the archived files that `scope`
-/// selects. All other sources are those of [`open`], to be read from an empty position.
+/// selects. A queue has nothing to reread. All other sources are those of [`open`], to be read from an empty position.
 ///
 /// # Errors
 /// The same as [`open`].
@@ -232,10 +235,11 @@ pub fn open_for_reread(
     context: &SourceContext,
     scope: &RereadScope,
 ) -> Result<Sources, Vec<Fault>> {
-    if source.get("kind").and_then(toml::Value::as_str) != Some("file") {
-        return open(system, source, objects, context);
+    match source.get("kind").and_then(toml::Value::as_str) {
+        Some("file") => file::open_for_reread(system, &secrets::resolve(source, &context.env)?, objects, context, scope),
+        Some("amqp" | "kafka") => Ok(Vec::new()),
+        _ => open(system, source, objects, context),
     }
-    file::open_for_reread(system, &secrets::resolve(source, &context.env)?, objects, context, scope)
 }
 
 /// Calls `make` for each source object (table, file pattern or endpoint) and returns each result with the object's name. If any

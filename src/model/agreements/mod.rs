@@ -13,6 +13,7 @@ use crate::event::{Event, SubscriptionId};
 
 pub mod agreement;
 mod composite;
+pub mod connector;
 pub mod example;
 mod explain;
 pub mod file;

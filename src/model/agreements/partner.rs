@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, num::NonZeroU32, path::PathBuf, time::Duration}
 use secrecy::SecretString;
 use time::Date;
 
-use super::{agreement::Agreement, network::Network};
+use super::{agreement::Agreement, connector::Connector, network::Network};
 use crypto::sha::sha256;
 use files::text_file;
 
@@ -124,6 +124,8 @@ pub enum Endpoint {
     Mailbox,
     /// The hub puts files into its folder.
     Files,
+    /// The hub writes into its database, broker or spreadsheet files. The value names the kind.
+    Connector(&'static str),
     /// No URL or token is configured. Deliveries wait in the mailbox, which only signed requests can read.
     None,
 }
@@ -136,6 +138,7 @@ impl Endpoint {
             Self::Webhook => "webhook",
             Self::Mailbox => "mailbox",
             Self::Files => "files",
+            Self::Connector(kind) => kind,
             Self::None => "no endpoint configured",
         }
     }
@@ -181,6 +184,7 @@ impl Partner {
             Transport::Webhook(_) => Endpoint::Webhook,
             Transport::Mailbox(_) => Endpoint::Mailbox,
             Transport::Files(_) => Endpoint::Files,
+            Transport::Connector(connector) => Endpoint::Connector(connector.kind.as_str()),
         }
     }
 }
@@ -196,6 +200,8 @@ pub enum Transport {
     Mailbox(Mailbox),
     /// The hub writes files into the partner's directory, on disk or over SFTP.
     Files(Box<Files>),
+    /// The hub writes into the partner's database, broker or spreadsheet files.
+    Connector(Box<Connector>),
 }
 
 /// The settings of the file transport.
@@ -218,6 +224,8 @@ pub struct Webhook {
     pub signing: Signing,
     /// The current signing key and, during a rotation, the next one.
     pub secrets: Vec<SecretString>,
+    /// Fixed request headers, such as the key or login that a gateway requires.
+    pub headers: Vec<(String, SecretString)>,
     /// The timeout of one request, from connecting to the last byte of the response.
     pub timeout: Duration,
     /// The maximum number of concurrent requests. Requests with the same partition key are sequential.

@@ -6,7 +6,7 @@ use super::{Category, Check, Finding};
 use errors::Fault;
 use exchange::file_transport;
 use model::agreements::partner::{Partner, QueryEndpoint, Transport};
-use sources::file::sftp::{SFTP_UNREACHABLE, SftpConnection, SftpTarget};
+use sources::file::sftp::{RemoteConnection, RemoteFolder, SFTP_UNREACHABLE};
 
 /// Total timeout for the handshake, login and listings.
 const TIMEOUT: Duration = Duration::from_secs(15);
@@ -37,7 +37,7 @@ fn check(description: String, endpoint: &QueryEndpoint) -> Option<Check> {
 
 /// Logs in to an SFTP server as the hub would, lists `folders` under its base path, and returns the outcome as a finding. No
 /// file is downloaded or uploaded.
-pub(super) async fn probe_server(category: Category, description: &str, target: &SftpTarget, folders: &[&str]) -> Finding {
+pub(super) async fn probe_server(category: Category, description: &str, target: &RemoteFolder, folders: &[&str]) -> Finding {
     let description = format!("{description} at {}:{}", target.host, target.port);
     match tokio::time::timeout(TIMEOUT, Box::pin(list(target, folders))).await {
         Ok(Ok(())) => Finding::ok(category, format!("{description} accepts the hub's login")),
@@ -49,8 +49,8 @@ pub(super) async fn probe_server(category: Category, description: &str, target: 
     }
 }
 
-async fn list(target: &SftpTarget, folders: &[&str]) -> Result<(), Fault> {
-    let connection = SftpConnection::open(target).await.map_err(sources::Error::fault)?;
+async fn list(target: &RemoteFolder, folders: &[&str]) -> Result<(), Fault> {
+    let connection = RemoteConnection::open(target).await.map_err(sources::Error::fault)?;
     let listed = async {
         for folder in folders {
             let path = format!("{}/{folder}", target.path.trim_end_matches('/'));

@@ -69,6 +69,8 @@ async fn inspect(spec: &AdapterSpec, env: &BTreeMap<String, String>, inbox: &Pat
         }
         SourceKind::Soap => service(slug, &text("url")).await,
         SourceKind::File if source.contains_key("sftp") => server(slug, &source, &text("sftp")).await,
+        SourceKind::File if source.contains_key("ftp") => ftp_server(slug, &source).await.into(),
+        SourceKind::Amqp | SourceKind::Kafka => broker(slug, &mut sources).await.into(),
         SourceKind::File => folder(slug, &inbox.join(slug)).into(),
         SourceKind::HttpPush => {
             Finding::ok(Sources, format!("source `{slug}` pushes to the hub, so there is no connection to check")).into()
@@ -194,6 +196,23 @@ async fn server(slug: &str, source: &toml::Table, address: &str) -> CheckOutput 
         *opened = sftp::probe_server(Sources, &format!("source `{slug}`"), &target, &[""]).await;
     }
     output
+}
+
+async fn ftp_server(slug: &str, source: &toml::Table) -> Finding {
+    match sources::file::sftp_target(source) {
+        Ok(Some(target)) => sftp::probe_server(Sources, &format!("source `{slug}`"), &target, &[""]).await,
+        _ => Finding::fail(Sources, UNREACHABLE, format!("source `{slug}`: its URL is invalid"), HINT),
+    }
+}
+
+/// Logs in to a broker and looks up each queue or topic, without receiving a message.
+async fn broker(slug: &str, sources: &mut sources::Sources) -> Finding {
+    for (_, source) in sources {
+        if let Err(error) = source.read(&Position::default(), 0).await {
+            return Finding::fault(Sources, &error.fault());
+        }
+    }
+    Finding::ok(Sources, format!("source `{slug}`: the broker accepts the login and has every queue or topic"))
 }
 
 async fn probe_port(target: &ProbeTarget) -> Result<probe::ProbeResult, probe::ProbeError> {

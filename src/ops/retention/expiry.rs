@@ -43,6 +43,7 @@ pub async fn delete_expired(store: &Store, now: i64, cancel: &CancellationToken)
         in_batches(cancel, || resends::delete_oldest_failed_resends(store, now - 2 * DEDUP_WINDOW_MS, BATCH_ROWS)).await,
         in_batches(cancel, || partner_files::delete_oldest_acknowledged_files(store, window, BATCH_ROWS)).await,
         partner_files::clear_file_bodies(store, copies, window).await,
+        connectors::delete_sheets_before(store, &clock::day_of(now - clock::DAY_MS).replace('-', "")).await,
         delete_expired_copies(store, now, cancel).await,
         prune_mailboxes(store, window, cancel).await,
     ];

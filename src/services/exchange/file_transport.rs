@@ -20,7 +20,7 @@ use errors::Fault;
 use files::durable;
 use inbox_listing::{InboxListing, Stamp};
 use model::{agreements::partner::QueryEndpoint, clock, event::Event};
-use sources::file::sftp::{Options, RemoteStat, SftpConnection, SftpTarget};
+use sources::file::sftp::{Options, RemoteConnection, RemoteFolder, RemoteStat};
 use verification::{
     Provider, Reply, UNAVAILABLE,
     files::{DropBox, FILE_LEFT, FOLDER_UNAVAILABLE, MAX_FILE_BYTES, line::LineFormat},
@@ -39,7 +39,7 @@ pub struct FileTransport {
 
 enum FolderLocation {
     Disk(PathBuf),
-    Server { target: SftpTarget, interval: Duration, last_listed: Mutex<Option<Instant>> },
+    Server { target: RemoteFolder, interval: Duration, last_listed: Mutex<Option<Instant>> },
 }
 
 /// Creates the transport that exchanges asset verification files with a bank through the local or SFTP folder in `endpoint`.
@@ -59,7 +59,7 @@ pub fn open(partner: &str, endpoint: &QueryEndpoint, form: LineFormat, seed: [u8
 }
 
 /// Returns the SFTP server location and credentials from a partner file's query endpoint.
-pub fn server(endpoint: &QueryEndpoint) -> Result<SftpTarget, Vec<Fault>> {
+pub fn server(endpoint: &QueryEndpoint) -> Result<RemoteFolder, Vec<Fault>> {
     let (key, host_key) =
         endpoint.sftp.as_ref().ok_or_else(|| bad("the bank's SFTP folder has no key configured", "key_file, host_key"))?;
     let target = Options::with_key(&endpoint.url, &key.display().to_string(), host_key).to_target()?;
@@ -98,7 +98,7 @@ impl FileTransport {
                 Ok(())
             }
             FolderLocation::Server { target, .. } => {
-                let connection = SftpConnection::open(target).await.map_err(sources::Error::fault)?;
+                let connection = RemoteConnection::open(target).await.map_err(sources::Error::fault)?;
                 let result = connection.write(&format!("{}/out", base(target)), name, bytes).await;
                 connection.close().await;
                 result.map_err(sources::Error::fault)
@@ -169,7 +169,7 @@ impl DropBox for FileTransport {
                     }
                     *last_listed = Some(Instant::now());
                 }
-                let connection = SftpConnection::open(target).await.map_err(sources::Error::fault)?;
+                let connection = RemoteConnection::open(target).await.map_err(sources::Error::fault)?;
                 let listed = connection.list(&format!("{}/in", base(target)), inbox_listing::finished).await;
                 connection.close().await;
                 let (files, skipped) = listed.map_err(sources::Error::fault)?;
@@ -206,7 +206,7 @@ impl DropBox for FileTransport {
                 on_disk(folder, read).await
             }
             FolderLocation::Server { target, .. } => {
-                let connection = SftpConnection::open(target).await.map_err(sources::Error::fault)?;
+                let connection = RemoteConnection::open(target).await.map_err(sources::Error::fault)?;
                 let bytes = fetch(&connection, &format!("{}/in/{name}", base(target))).await;
                 connection.close().await;
                 Ok(bytes.map_err(sources::Error::fault)?.map(|(_, bytes)| bytes))
@@ -225,7 +225,7 @@ impl DropBox for FileTransport {
                 on_disk(folder, remove).await
             }
             FolderLocation::Server { target, .. } => {
-                let connection = SftpConnection::open(target).await.map_err(sources::Error::fault)?;
+                let connection = RemoteConnection::open(target).await.map_err(sources::Error::fault)?;
                 let path = format!("{}/in/{name}", base(target));
                 let result = match fetch(&connection, &path).await {
                     Ok(Some((stat, bytes))) if bytes == expected => connection.remove_unchanged(&path, stat).await,
@@ -247,12 +247,12 @@ impl DropBox for FileTransport {
     }
 }
 
-fn base(target: &SftpTarget) -> &str {
+fn base(target: &RemoteFolder) -> &str {
     target.path.trim_end_matches('/')
 }
 
 /// Downloads a file from the server, with its metadata from before the read. Returns `None` if it is missing or too large.
-async fn fetch(connection: &SftpConnection, path: &str) -> Result<Option<(RemoteStat, Vec<u8>)>, sources::Error> {
+async fn fetch(connection: &RemoteConnection, path: &str) -> Result<Option<(RemoteStat, Vec<u8>)>, sources::Error> {
     let Some(stat) = connection.stat(path).await? else { return Ok(None) };
     if stat.size > MAX_FILE_BYTES {
         return Ok(None);

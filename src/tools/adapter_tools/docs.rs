@@ -184,6 +184,7 @@ fn catalogue(specs: &[AdapterSpec], registry: &SchemaRegistry, agreements: &Agre
             Transport::Webhook(_) => "webhook",
             Transport::Mailbox(_) => "mailbox",
             Transport::Files(_) => "files",
+            Transport::Connector(connector) => connector.kind.as_str(),
         };
         for one in &partner.agreements {
             let _ = writeln!(

@@ -36,7 +36,7 @@ async fn drafts_and_runs_an_adapter_from_a_database_url() {
     let (code, output) = run_in(dir.path(), &["adapter", "new", "night-shelter", "--from", &address]);
     assert!(code == Some(1) && output.contains("--table") && output.contains("T_LOG, T_RZ"), "{output}");
     // An invalid table name is rejected instead of producing an unusable draft.
-    let (code, output) = run_in(dir.path(), &["adapter", "new", "night-shelter", "--from", &address, "--table", "T RZ"]);
+    let (code, output) = run_in(dir.path(), &["adapter", "new", "night-shelter", "--from", &address, "--table", "T;RZ"]);
     assert!(code == Some(1) && output.contains("CH-2070"), "{output}");
     let new = ["adapter", "new", "night-shelter", "--from", &address, "--table", "T_RZ", "--dataset", "person"];
     let (code, output) = run_in(dir.path(), &new);

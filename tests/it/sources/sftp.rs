@@ -110,11 +110,11 @@ async fn fetches_a_file_with_the_size_and_mtime_of_a_removed_one() {
     }
 }
 
-async fn connect(server: &Sshd) -> sftp::SftpConnection {
+async fn connect(server: &Sshd) -> sftp::RemoteConnection {
     let source: toml::Table = server.source().parse().unwrap();
     let [address, key, host_key] = ["sftp", "sftp_key", "sftp_host_key"].map(|name| source[name].as_str().unwrap());
     let target = sftp::Options::with_key(address, key, host_key).to_target().unwrap().unwrap();
-    sftp::SftpConnection::open(&target).await.unwrap()
+    sftp::RemoteConnection::open(&target).await.unwrap()
 }
 
 /// A write must not start with a removal, which could arrive late and delete the file of a retry. A fetched file is removed only

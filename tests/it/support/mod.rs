@@ -25,6 +25,7 @@ pub mod hub;
 pub mod id_numbers;
 pub mod inspector;
 pub mod intercept;
+pub mod kcat;
 pub mod lock_order;
 pub mod mariadb;
 pub mod once;
@@ -38,6 +39,7 @@ pub mod queues;
 pub mod sshd;
 pub mod subset;
 pub mod tables;
+pub mod vsftpd;
 pub mod workbooks;
 
 /// Returns a name that no other test uses on the shared broker or database.

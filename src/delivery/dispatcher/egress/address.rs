@@ -52,7 +52,7 @@ fn written_as(authority: &str, host: &str) -> bool {
     authority.strip_prefix(host).is_some_and(|port| port.is_empty() || port.starts_with(':'))
 }
 
-fn is_loopback(network: &Network) -> bool {
+pub fn is_loopback(network: &Network) -> bool {
     LOOPBACK.iter().any(|range| network.is_within(range))
 }
 

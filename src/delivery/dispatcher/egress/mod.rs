@@ -30,7 +30,8 @@ use model::agreements::network::Network;
 
 pub mod address;
 
-use address::{check_url, permit};
+use address::check_url;
+pub use address::{is_loopback, permit};
 
 /// The partner's host name resolves to no address in its allowed networks.
 pub const ADDRESS_REFUSED: Code = Code::new(6001);

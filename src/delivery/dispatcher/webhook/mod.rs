@@ -25,8 +25,9 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
-use reqwest::header::{CONTENT_TYPE, HeaderValue};
+use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use rustc_hash::FxHashMap;
+use secrecy::{ExposeSecret, SecretString};
 use sha2::{Digest, Sha256};
 
 use super::{
@@ -48,8 +49,7 @@ pub mod response;
 mod run;
 
 use run::BatchRun;
-pub(super) use run::key_held;
-pub use run::{KEY_HELD, OUT_OF_TIME};
+pub use run::{KEY_HELD, OUT_OF_TIME, key_held};
 
 /// Media type of several events in one request.
 const BATCH_MEDIA_TYPE: &str = "application/cloudevents-batch+json";
@@ -66,6 +66,7 @@ pub fn content_type(media_type: &'static str) -> HeaderValue {
 pub struct Webhook {
     client: Client,
     signer: Signer,
+    headers: HeaderMap,
     attributes: RwLock<Attributes>,
     in_flight: usize,
     batch: usize,
@@ -87,10 +88,13 @@ impl Webhook {
         let limits = Limits::within(settings.timeout);
         let client = Client::new(&settings.url, &settings.allow, limits, ca.as_deref()).map_err(&mut keep).ok();
         let signer = Signer::new(settings.signing, &settings.secrets).map_err(&mut keep).ok();
+        let headers =
+            settings.headers.iter().filter_map(|(name, value)| fixed_header(name, value).map_err(&mut keep).ok()).collect();
         match (client, signer) {
             (Some(client), Some(signer)) if faults.is_empty() => Ok(Self {
                 client,
                 signer,
+                headers,
                 attributes: RwLock::default(),
                 in_flight: settings.in_flight,
                 batch: settings.batch,
@@ -130,6 +134,7 @@ impl Webhook {
     async fn send(&self, first: &Delivery, id: &str, media_type: &'static str, body: Vec<u8>) -> Outcome {
         let timestamp = clock::now().unix_timestamp();
         let mut headers = self.signer.headers(id, timestamp, &body);
+        headers.extend(self.headers.clone());
         headers.insert(CONTENT_TYPE, content_type(media_type));
         if let Some(value) = trace::Context::of(&first.event).and_then(|context| HeaderValue::from_str(context.as_str()).ok()) {
             headers.insert(trace::HEADER, value);
@@ -206,6 +211,21 @@ impl Target for Webhook {
         });
         fitting.count()
     }
+}
+
+/// Parses one of a partner's fixed headers. The headers that the hub sets itself are rejected.
+fn fixed_header(name: &str, value: &SecretString) -> Result<(HeaderName, HeaderValue), Fault> {
+    let is_free = |name: &HeaderName| {
+        !["host", "transfer-encoding"].contains(&name.as_str())
+            && !["content-", "webhook-"].iter().any(|own| name.as_str().starts_with(own))
+    };
+    let header = HeaderName::try_from(name).ok().filter(is_free).zip(HeaderValue::from_str(value.expose_secret()).ok());
+    let (name, mut value) = header.ok_or_else(|| {
+        Fault::new(egress::NO_CLIENT, format!("the header `{name}` cannot be sent"))
+            .expected("a one-line value, and a name other than `Host`, `Content-…` or `webhook-…`")
+    })?;
+    value.set_sensitive(true);
+    Ok((name, value))
 }
 
 /// Splits a batch into parts that are sent in sequence, with each person merge or split event in its own part. Such an event

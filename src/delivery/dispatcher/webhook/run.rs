@@ -80,7 +80,7 @@ impl BatchRun {
 }
 
 /// Returns the error for a delivery that was not sent because an earlier delivery with the same partition key was rejected.
-pub(crate) fn key_held() -> Fault {
+pub fn key_held() -> Fault {
     Fault::new(KEY_HELD, "not sent: an earlier delivery with the same key was rejected")
         .hint("resolve the earlier one, then `civilhub dead replay` sends both in order")
 }

@@ -169,6 +169,7 @@ fn kind(lang: Lang, kind: SourceKind) -> &'static str {
         SourceKind::HttpPull => "调用接口",
         SourceKind::Soap => "调用服务",
         SourceKind::HttpPush => "系统推送",
+        SourceKind::Amqp | SourceKind::Kafka => "消息队列",
     };
     lang.t(zh, kind.as_str())
 }

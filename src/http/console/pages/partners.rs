@@ -62,7 +62,9 @@ async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
 fn pickup_text(lang: Lang, partner: &Partner, pickup: Option<&PickupStatus>) -> String {
     match (partner.endpoint(), pickup) {
         (_, Some(pickup)) => pickup.text(lang),
-        (Endpoint::Lake | Endpoint::Webhook, None) => lang.t("推送即接收", "received on delivery").to_owned(),
+        (Endpoint::Lake | Endpoint::Webhook | Endpoint::Connector(_), None) => {
+            lang.t("推送即接收", "received on delivery").to_owned()
+        }
         (_, None) => lang.t("尚无数据", "nothing yet").to_owned(),
     }
 }
@@ -73,6 +75,9 @@ fn endpoint(lang: Lang, endpoint: Endpoint) -> &'static str {
         Endpoint::Webhook => "推送",
         Endpoint::Mailbox => "对方领取",
         Endpoint::Files => "文件",
+        Endpoint::Connector("sql") => "库表",
+        Endpoint::Connector("spreadsheet") => "表格文件",
+        Endpoint::Connector(_) => "消息队列",
         Endpoint::None => "未配置地址",
     };
     lang.t(zh, endpoint.as_str())

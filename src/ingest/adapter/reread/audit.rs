@@ -112,7 +112,7 @@ async fn nightly_loop(dir: PathBuf, context: SourceContext, shared: AdapterConte
         let spec = Arc::new(spec);
         let has_loads = has_polled_full_loads(&spec);
         let paused = shared.control.is_paused(PauseTarget::Adapter, &slug);
-        if spec.kind == SourceKind::HttpPush || paused || !(spec.audited || has_loads) {
+        if spec.kind.is_sent() || paused || !(spec.audited || has_loads) {
             continue;
         }
         let audited = tokio::select! {
@@ -175,8 +175,7 @@ async fn is_deletion_scan_missed(store: &Store, slug: &str, now: i64) -> Result<
 }
 
 fn has_polled_full_loads(spec: &AdapterSpec) -> bool {
-    !matches!(spec.kind, SourceKind::File | SourceKind::HttpPush)
-        && spec.objects.iter().any(|object| load::has_options(&object.options))
+    spec.kind != SourceKind::File && !spec.kind.is_sent() && spec.objects.iter().any(|object| load::has_options(&object.options))
 }
 
 /// Requests a reread that lists all record keys of a source system, in order to detect deleted rows. A failure is only logged.

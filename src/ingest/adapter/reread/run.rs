@@ -181,7 +181,7 @@ async fn begin(dir: &Path, job: &RereadJob, shared: &AdapterContext, context: &S
     for part in parts.iter().skip(cursor.part + 1) {
         start_position(Some(part.as_ref()), &job.since, &poll_position).map_err(|reason| (reason, true))?;
     }
-    let pushed = spec.kind == SourceKind::HttpPush;
+    let pushed = spec.kind.is_sent();
     let work = BatchProcessor::new(spec, job, shared.clone()).await.map_err(|error| (error.to_string(), false))?;
     Ok(ActiveReread { job: job.clone(), cursor, sources: parts, work, pushed, poll_position })
 }

@@ -65,16 +65,31 @@ pub enum SourceKind {
     Soap,
     /// Signed HTTP requests that the system sends to the hub.
     HttpPush,
+    /// Messages in a RabbitMQ queue.
+    Amqp,
+    /// Messages in a Kafka topic.
+    Kafka,
 }
 
 impl SourceKind {
-    const NAMES: [(&'static str, Self); 5] = [
+    const NAMES: [(&'static str, Self); 7] = [
         ("sql", Self::Sql),
         ("file", Self::File),
         ("http_pull", Self::HttpPull),
         ("soap", Self::Soap),
         ("http_push", Self::HttpPush),
+        ("amqp", Self::Amqp),
+        ("kafka", Self::Kafka),
     ];
+
+    pub fn is_queue(self) -> bool {
+        matches!(self, Self::Amqp | Self::Kafka)
+    }
+
+    /// Returns whether the system sends each row once, so that the hub cannot read it again.
+    pub fn is_sent(self) -> bool {
+        self == Self::HttpPush || self.is_queue()
+    }
 
     /// Returns the name used in `adapter.toml`.
     pub fn as_str(self) -> &'static str {

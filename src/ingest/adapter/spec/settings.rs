@@ -21,6 +21,7 @@ use model::{
 
 /// The poll interval of an adapter that does not set one.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(15 * 60);
+const QUEUE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How `adapter.toml` is read.
 const DIALECT: Dialect =
@@ -65,7 +66,7 @@ fn build(root: &Section<'_>, dir: &Path, mode: CompileMode) -> Option<AdapterSpe
     require_table(root, "source");
     let source = root.open_section("source");
     let kind = source.as_ref().and_then(kind);
-    let every = every(root);
+    let every = every(root, if kind.is_some_and(SourceKind::is_queue) { QUEUE_POLL_INTERVAL } else { DEFAULT_POLL_INTERVAL });
     let audited = audited(root);
     let counter = counter::read(root, kind);
     let codes = codes(root);
@@ -136,9 +137,9 @@ fn kind(source: &Section<'_>) -> Option<SourceKind> {
     kind
 }
 
-fn every(root: &Section<'_>) -> Duration {
-    let Some(schedule) = root.section("schedule", &["every", "audit"]) else { return DEFAULT_POLL_INTERVAL };
-    let Some(text) = schedule.optional_text("every") else { return DEFAULT_POLL_INTERVAL };
+fn every(root: &Section<'_>, default: Duration) -> Duration {
+    let Some(schedule) = root.section("schedule", &["every", "audit"]) else { return default };
+    let Some(text) = schedule.optional_text("every") else { return default };
     clock::duration(&text).filter(|every| *every >= Duration::from_secs(1)).unwrap_or_else(|| {
         schedule.report_error(
             SPEC_VALUE,
@@ -146,7 +147,7 @@ fn every(root: &Section<'_>) -> Duration {
             format!("`{text}` is not a valid interval"),
             "a number with `s`, `m`, `h` or `d`, such as `15m`, at least `1s`",
         );
-        DEFAULT_POLL_INTERVAL
+        default
     })
 }
 

@@ -1,7 +1,7 @@
 //! Finds the CSV header: the first record with all of the adapter's columns. It may follow title lines and span two lines.
 
 use crate::required::{MAX_HEADER_ERRORS, is_name};
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use super::{
     COLUMNS, Csv,
@@ -75,6 +75,7 @@ impl Csv {
                 name.clone_from(column);
             }
         }
+        number_repeated_names(names.iter_mut(), &self.columns);
         names
     }
 
@@ -107,7 +108,7 @@ impl Csv {
         // Spreadsheets write empty trailing columns. Unnamed columns are never used, so they may repeat.
         for (at, name) in columns.iter().enumerate().filter(|(_, name)| !name.is_empty() && !seen.insert(name.as_str())) {
             let shown = if self.columns.contains(name) { format!("column `{name}`") } else { "a column".to_owned() };
-            let fault = Fault::new(COLUMNS, format!("the header names {shown} twice"));
+            let fault = Fault::new(COLUMNS, format!("the header names {shown} twice")).hint(REPEATED_NAME_HINT);
             faults.push(fault.at_row(row).at_column((at + 1).to_string()));
         }
         faults.truncate(MAX_HEADER_ERRORS);
@@ -125,3 +126,20 @@ pub fn merge_header_lines(above: &[String], names: &[String]) -> Vec<String> {
     };
     names.iter().enumerate().map(name).collect()
 }
+
+/// Renames the second, third and later column of a name to `name#2`, `name#3` and so on, where `declared` lists that name.
+pub(crate) fn number_repeated_names<'a>(names: impl Iterator<Item = &'a mut String>, declared: &[String]) {
+    let mut counts = HashMap::<String, usize>::new();
+    for name in names.take_while(|_| declared.iter().any(|column| column.contains('#'))) {
+        let count = counts.entry(name.clone()).or_default();
+        *count += 1;
+        let numbered = format!("{name}#{count}");
+        if *count > 1 && declared.contains(&numbered) {
+            *name = numbered;
+        }
+    }
+}
+
+/// The hint for a header that names a column twice.
+pub(crate) const REPEATED_NAME_HINT: &str = "list the second column as `<name>#2` in `columns`. If two lists stand side by side, \
+    the script must make a record of each half";

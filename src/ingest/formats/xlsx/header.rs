@@ -94,7 +94,7 @@ pub fn require_unique(plan: &WorkbookOptions, number: u32, names: HeaderColumns)
     let Some(at) = first_duplicate(&names) else { return Ok(names) };
     let fault = Fault::new(csv::COLUMNS, "the header names a column twice").at_row(u64::from(number) + 1);
     let fault =
-        fault.hint("rename one of them. Columns under two different captions are written `<caption>/<name>` in `columns`");
+        fault.hint(format!("{}. Columns under two different captions are `<caption>/<name>`", csv::header::REPEATED_NAME_HINT));
     // In a form, values are next to their labels. Quote only names from the adapter, since others may be personal data.
     let (index, name) = &names[at];
     Err(fault.at_column(if plan.columns.contains(name) { name.clone() } else { (index + 1).to_string() }))
@@ -177,5 +177,6 @@ fn candidate_names(plan: &WorkbookOptions, cells: &[Cell<DataRef<'_>>]) -> Heade
             name.clone_from(column);
         }
     }
+    csv::header::number_repeated_names(names.iter_mut().map(|(_, name)| name), &plan.columns);
     names
 }

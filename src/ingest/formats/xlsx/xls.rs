@@ -117,7 +117,7 @@ pub fn has_summary(bytes: &[u8]) -> bool {
 
 /// Builds the error for an encrypted workbook.
 pub fn password_error() -> Fault {
-    Fault::new(BROKEN, "the workbook is protected by a password").hint("send it without one")
+    Fault::new(BROKEN, "the workbook is protected by a password").hint("save it without a password. If Excel opens it without asking for one, turn off Review > Protect Workbook (审阅 > 保护工作簿)")
 }
 
 /// Splits the first BIFF record off an `.xls` stream. Returns its type, its content and the rest of the stream, or `None` if no

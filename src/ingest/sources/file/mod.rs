@@ -50,7 +50,7 @@ pub use complete::use_short_quiet_period;
 pub use duplicate_content::AMBIGUOUS_DUPLICATE;
 pub use grown_after_archive::purge_expired;
 pub use name::may_be_parts;
-pub use setup::{FileSelection, add_sibling_row_paths, open, open_for_reread, parse_file_options, sftp_target};
+pub use setup::{ARCHIVE_PASSWORD, FileSelection, add_sibling_row_paths, open, open_for_reread, parse_file_options, sftp_target};
 
 use attempt::Attempt;
 use backlog::SiblingObjects;

@@ -10,7 +10,7 @@ use super::{
     folder::DropFolder,
     grown_after_archive::ArchiveWatcher,
     reread,
-    sftp::{Options, SftpFetcher, SftpTarget},
+    sftp::{Options, RemoteFolder, SftpFetcher},
     sheets,
     state::FileHistory,
     truncated::UploadWaits,
@@ -25,6 +25,9 @@ use formats::{
     options::{self, OneOrMany},
 };
 use model::event::System;
+
+/// The source option with the password of zip archives.
+pub const ARCHIVE_PASSWORD: &str = "archive_password";
 
 /// Creates the file sources of one system, one per source object (file pattern).
 ///
@@ -57,7 +60,7 @@ pub fn open(
 ///
 /// # Errors
 /// Returns an error for each unknown or invalid option.
-pub fn sftp_target(source: &toml::Table) -> Result<Option<SftpTarget>, Vec<Fault>> {
+pub fn sftp_target(source: &toml::Table) -> Result<Option<RemoteFolder>, Vec<Fault>> {
     source_options::<Options>(source)?.to_target()
 }
 
@@ -96,7 +99,10 @@ fn build_sources(
         table.insert("key".to_owned(), object.key.clone().into());
         add_sibling_row_paths(&mut table, objects.iter().map(|other| &other.options));
         let loads = LoadConfig::take(&object.name, &mut table);
-        let (loads, FileSelection { globs, format }) = match (loads, parse_file_options(&table)) {
+        // `table` decides whether a file is read again, so it does not get the password.
+        let mut with_password = table.clone();
+        with_password.extend(given.archive_password.clone().map(|password| (ARCHIVE_PASSWORD.to_owned(), password.into())));
+        let (loads, FileSelection { globs, format }) = match (loads, parse_file_options(&with_password)) {
             (Ok(loads), Ok(files)) => (loads, files),
             (loads, files) => return Err([loads.err(), files.err()].into_iter().flatten().flatten().collect()),
         };
@@ -231,12 +237,17 @@ pub fn parse_file_options(table: &toml::Table) -> Result<FileSelection, Vec<Faul
     let name = table.remove("format").and_then(|format| format.as_str().map(str::to_owned)).unwrap_or_default();
     // Other formats leave the check for a key to the mapping script.
     table.extend(key.filter(|_| name == "xlsx" || name == "xml").map(|key| ("key".to_owned(), key)));
-    let limits = archive::ArchiveLimits::take(&mut table, archives.is_some()).map_err(|more| faults.extend(more));
+    let password = table.remove(ARCHIVE_PASSWORD).and_then(|password| password.as_str().map(str::to_owned));
+    let is_gzip = |glob: &String| glob.to_lowercase().ends_with(".gz");
+    let limits = archive::ArchiveLimits::take(&mut table, archives.is_some() || files.iter().any(is_gzip))
+        .map_err(|more| faults.extend(more));
     let format = formats::open(&name, &table).map_err(|more| faults.extend(more));
     let (true, Ok(limits), Ok(format)) = (faults.is_empty(), limits, format) else { return Err(faults) };
     let format: Arc<dyn Format> = format.into();
     Ok(match archives {
-        Some(globs) => FileSelection { globs, format: Arc::new(archive::Archive::new(format, files, limits)) },
-        None => FileSelection { globs: files, format },
+        Some(globs) => {
+            FileSelection { globs, format: Arc::new(archive::Archive::new(format, files, limits).with_password(password)) }
+        }
+        None => FileSelection { format: Arc::new(archive::Gzip::new(format, limits, files.iter().all(is_gzip))), globs: files },
     })
 }

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use reqwest::header::HeaderName;
+use reqwest::header::{ACCEPT, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
+use serde_json::{Map, Value};
+use url::Url;
 
 use super::link;
 use crate::{watermark::WatermarkFormat, web::status::StatusCheck};
@@ -14,6 +16,11 @@ use formats::options;
 #[serde(deny_unknown_fields)]
 pub(super) struct Endpoint {
     pub(super) path: String,
+    #[serde(default)]
+    pub(super) method: Method,
+    /// The fixed members of a POST's JSON body.
+    #[serde(default)]
+    pub(super) body: Map<String, Value>,
     #[serde(default)]
     pub(super) items: String,
     pub(super) updated: String,
@@ -55,7 +62,52 @@ pub(super) struct Endpoint {
     pub(super) status: Arc<StatusCheck>,
 }
 
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize)]
+pub(super) enum Method {
+    #[default]
+    #[serde(rename = "GET", alias = "get")]
+    Get,
+    #[serde(rename = "POST", alias = "post")]
+    Post,
+}
+
 impl Endpoint {
+    /// For a POST, moves the paging parameters from the query of `url` into a JSON body, and returns the headers and that body.
+    pub(super) fn take_post(&self, url: &mut Url) -> Option<(HeaderMap, String)> {
+        if self.method == Method::Get {
+            return None;
+        }
+        let (mut body, mut query) = (Value::Object(self.body.clone()), Vec::new());
+        for (name, text) in url.query_pairs().into_owned() {
+            let is = |option: &Option<String>| option.as_ref() == Some(&name);
+            let is_count = name == self.page || name == self.size || is(&self.offset);
+            if !is_count && !is(&self.since) && !is(&self.cursor) {
+                query.push((name, text));
+                continue;
+            }
+            let is_number = is_count
+                || is(&self.since)
+                    && self
+                        .updated_format
+                        .is_some_and(|format| !matches!(format, WatermarkFormat::Timestamp | WatermarkFormat::Digits));
+            let value = text.parse::<u64>().ok().filter(|_| is_number).map_or_else(|| text.into(), Value::from);
+            // `page.no` is the member `no` of the object `page`.
+            let member = name.split('.').fold(&mut body, |parent, name| {
+                if !parent.is_object() {
+                    *parent = Value::Null;
+                }
+                &mut parent[name]
+            });
+            *member = value;
+        }
+        url.set_query(None);
+        if !query.is_empty() {
+            url.query_pairs_mut().extend_pairs(query);
+        }
+        let json = || HeaderValue::from_static("application/json");
+        Some((HeaderMap::from_iter([(CONTENT_TYPE, json()), (ACCEPT, json())]), body.to_string()))
+    }
+
     /// Returns whether the adapter's `link` option says where to find the next-page link in a response, as opposed to being
     /// unset or off. Paging then uses links only.
     pub(super) fn names_link(&self) -> bool {
@@ -78,6 +130,9 @@ fn first_page() -> u64 {
 
 /// Validates the paging and status options: required pairs, conflicts and JSON pointer syntax.
 pub(super) fn validate_paging_options(endpoint: &Endpoint, faults: &mut Vec<Fault>) {
+    if endpoint.method == Method::Get && !endpoint.body.is_empty() {
+        faults.push(options::invalid_option("body", "requires `method = \"POST\"`"));
+    }
     if endpoint.cursor.is_some() != endpoint.next.is_some() {
         faults.push(
             options::invalid_option("cursor", "must be set together with `next`").expected("a parameter and a JSON pointer"),

@@ -58,9 +58,10 @@ impl JsonPages {
         self.chain.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    async fn fetch(&self, url: Url, request: PageRequestKind) -> Result<(Page, NextLink), Error> {
+    async fn fetch(&self, mut url: Url, request: PageRequestKind) -> Result<(Page, NextLink), Error> {
         let reads: &[u16] = if request == PageRequestKind::Continuation { &[200, 204, 400, 410] } else { &[200, 204, 404] };
-        let http_request = HttpRequest { url, shown: &self.endpoint.path, post: None, reads };
+        let post = self.endpoint.take_post(&mut url);
+        let http_request = HttpRequest { url, shown: &self.endpoint.path, post, reads };
         let read = |status: u16, headers: &HeaderMap, bytes: Option<Vec<u8>>| self.endpoint.read(status, headers, bytes, request);
         let response = self.client.fetch(&http_request, &read).await?;
         // Some servers report an expired token with status 200.

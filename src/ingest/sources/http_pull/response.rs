@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use encoding_rs::{Encoding, GB18030, GBK};
 use reqwest::header::HeaderMap;
 use serde_json::Value;
 
@@ -49,6 +50,7 @@ impl Endpoint {
         request: PageRequestKind,
     ) -> ResponseOutcome<(Page, NextLink)> {
         let without_link = |page| ResponseOutcome::Done((page, NextLink::Absent));
+        let bytes = bytes.map(|bytes| to_utf8(headers, bytes));
         let may_expire = request == PageRequestKind::Continuation;
         if status == 204 || (status == 404 && request == PageRequestKind::Position) {
             return without_link(Page::PastEnd);
@@ -165,6 +167,17 @@ impl Endpoint {
             (_, None) => NextPage::Cursor(None),
         }
     }
+}
+
+/// Converts a body whose `Content-Type` declares GBK. Valid UTF-8 is kept, because adapters for servers that declare GBK and
+/// send UTF-8 must keep working.
+fn to_utf8(headers: &HeaderMap, bytes: Vec<u8>) -> Vec<u8> {
+    let content_type = headers.get("content-type").and_then(|value| value.to_str().ok()).unwrap_or_default().to_ascii_lowercase();
+    let label = content_type.split_once("charset=").and_then(|(_, rest)| rest.split(';').next()).unwrap_or_default();
+    let encoding = Encoding::for_label(label.trim_matches('"').as_bytes()).filter(|encoding| [GBK, GB18030].contains(encoding));
+    let encoding = encoding.filter(|_| std::str::from_utf8(&bytes).is_err());
+    let text = encoding.and_then(|encoding| encoding.decode_without_bom_handling_and_without_replacement(&bytes));
+    text.map(|text| text.into_owned().into_bytes()).unwrap_or(bytes)
 }
 
 /// Returns whether the rows came as a JSON object with numeric keys, as in `{"0": {…}, "2": {…}}`, instead of an array. If that

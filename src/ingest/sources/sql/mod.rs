@@ -271,7 +271,8 @@ fn overlap(kind: WatermarkFormat, given: Option<&toml::Value>) -> Result<i64, Fa
 
 fn check_name(kind: &str, name: &str, schema: bool) -> Option<Fault> {
     let fault = || Fault::new(IDENTIFIER, format!("`{}` is not a valid {kind} name", name.escape_debug()));
-    (!dialect::valid_identifier(name, schema)).then(|| fault().expected("letters, digits, `_`, `$` and `#`"))
+    (!dialect::valid_identifier(name, schema))
+        .then(|| fault().expected("a name without quotes, square or curly brackets, `;`, `?` and `\\`"))
 }
 
 /// Returns an error if `gbk`, the `gbk_in_latin1` option, names a key, watermark or join column in `compared`. These are

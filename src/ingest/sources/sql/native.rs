@@ -54,6 +54,10 @@ const CACHE: &str = "-512";
 const CANCEL_CHECK_STEPS: i32 = 50_000;
 /// PostgreSQL's SQLSTATE for a missing comparison operator. [`INCOMPARABLE`] is the hint for it.
 const NO_OPERATOR: &str = "42883";
+/// PostgreSQL's `character_not_in_repertoire`.
+const INVALID_ENCODING: &str = "22021";
+const GBK_VIEW_HINT: &str = "read a view that converts each such column: \
+    `convert_from(convert(convert_to(name, 'SQL_ASCII'), 'GB18030', 'UTF8'), 'SQL_ASCII') AS name`";
 const INCOMPARABLE: &str =
     "a column in `key`, `watermark` or `on` has a type that cannot be compared: read a view that casts it to text";
 
@@ -272,6 +276,10 @@ fn classify(error: &sqlx::Error) -> Error {
     match error {
         sqlx::Error::Database(database) => {
             let code = database.code().unwrap_or_default().into_owned();
+            if code == INVALID_ENCODING {
+                let fault = Fault::new(REFUSED, "the database holds text that is not UTF-8, as with GBK in a SQL_ASCII database");
+                return Error::Refused(fault.hint(GBK_VIEW_HINT));
+            }
             let is_permanent = ["28", "42", "3D", "3F"].iter().any(|class| code.len() == 5 && code.starts_with(class))
                 || code == "1"
                 || code == "26";

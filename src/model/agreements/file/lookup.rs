@@ -65,7 +65,7 @@ pub(super) fn secrets(section: &Section<'_>, lookup: &SecretResolver<'_>, names:
     [first, next].into_iter().filter_map(|name| secret(section, lookup, name)).collect()
 }
 
-fn secret(section: &Section<'_>, lookup: &SecretResolver<'_>, name: &str) -> Option<SecretString> {
+pub(super) fn secret(section: &Section<'_>, lookup: &SecretResolver<'_>, name: &str) -> Option<SecretString> {
     let by_file = format!("{name}_file");
     if section.get(&by_file).is_some() {
         let path = relative_to_file(lookup.file, &section.optional_text(&by_file)?);

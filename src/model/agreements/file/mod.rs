@@ -14,6 +14,7 @@ use errors::{Code, Fault};
 
 pub mod agreement;
 pub mod codes;
+mod connector;
 mod endpoint;
 mod lookup;
 mod provider;

@@ -2,13 +2,15 @@
 
 use std::{num::NonZeroU32, time::Duration};
 
-use secrecy::ExposeSecret;
+use base64::{Engine, engine::general_purpose::STANDARD};
+use secrecy::{ExposeSecret, SecretString};
 
 use super::{
     UNSUPPORTED_FORM,
     codes::{INVALID, MISSING},
+    connector,
     endpoint::{networks, public_keys, server},
-    lookup::{SECRET, SecretResolver, relative_to_file, resolve_url, secrets},
+    lookup::{SECRET, SecretResolver, relative_to_file, resolve_url, secret, secrets},
 };
 use crate::agreements::partner::{Files, Mailbox, QueryEndpoint, Signing, Transport, Unreachable, Webhook};
 use crate::toml_reader::Section;
@@ -16,9 +18,9 @@ use crate::toml_reader::Section;
 /// The default mailbox capacity in deliveries, also used for a partner without an endpoint.
 const CAPACITY: u32 = 1_000_000;
 
-const KINDS: [&str; 4] = ["lake", "webhook", "mailbox", "file"];
+const KINDS: [&str; 7] = ["lake", "webhook", "mailbox", "file", "sql", "kafka", "amqp"];
 const LAKE_KEYS: [&str; 2] = ["kind", "rate_per_second"];
-const WEBHOOK_KEYS: [&str; 17] = [
+const WEBHOOK_KEYS: [&str; 23] = [
     "kind",
     "rate_per_second",
     "charset",
@@ -36,6 +38,12 @@ const WEBHOOK_KEYS: [&str; 17] = [
     "code",
     "good",
     "ca_file",
+    "headers",
+    "token",
+    "token_file",
+    "user",
+    "password",
+    "password_file",
 ];
 const MAILBOX_KEYS: [&str; 8] =
     ["kind", "rate_per_second", "charset", "token", "token_file", "next_token", "next_token_file", "capacity"];
@@ -51,7 +59,11 @@ pub(super) fn transport(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Opti
         return None;
     }
     let kind = root.open_section("transport")?.text("kind")?;
+    let is_spreadsheet = kind == "file" && root.open_section("transport")?.get("format").is_some();
+    let is_connector = is_spreadsheet || matches!(kind.as_str(), "sql" | "kafka" | "amqp");
+    let connector_keys = connector::keys(&kind);
     let allowed_keys: &[&str] = match kind.as_str() {
+        _ if is_connector => &connector_keys,
         "webhook" => &WEBHOOK_KEYS,
         "mailbox" => &MAILBOX_KEYS,
         "file" => &FILE_KEYS,
@@ -65,6 +77,7 @@ pub(super) fn transport(root: &Section<'_>, lookup: &SecretResolver<'_>) -> Opti
     let section = root.section("transport", allowed_keys)?;
     let rate = NonZeroU32::new(section.number("rate_per_second", 0..=100_000, 0));
     let transport = match kind.as_str() {
+        _ if is_connector => Transport::Connector(Box::new(connector::connector(&kind, &section, lookup)?)),
         "webhook" => Transport::Webhook(webhook(&section, lookup)?),
         "mailbox" => Transport::Mailbox(mailbox(&section, lookup)),
         "file" => Transport::Files(Box::new(files(&section, lookup)?)),
@@ -107,12 +120,37 @@ fn webhook(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Option<Webhook
         allow,
         signing,
         secrets,
+        headers: headers(section, lookup),
         timeout: section.duration("timeout", Duration::from_secs(10), Duration::from_secs(120)),
         in_flight: section.number("in_flight", 1..=64, 8) as usize,
         batch: if section.flag("batch") { size } else { 1 },
         ca_file: section.optional_text("ca_file").map(|path| relative_to_file(lookup.file, &path)),
         url: url?,
     })
+}
+
+/// Returns a webhook's fixed headers: those of `[transport.headers]`, and `Authorization` for a `token` or a `user`.
+fn headers(section: &Section<'_>, lookup: &SecretResolver<'_>) -> Vec<(String, SecretString)> {
+    let mut headers = Vec::new();
+    if let Some(table) = section.get("headers").and_then(|_| section.open_section("headers")) {
+        for (name, ..) in table.entries() {
+            let value = match table.text(name) {
+                Some(text) if text.starts_with("${") => secret(&table, lookup, name),
+                text => text.map(SecretString::from),
+            };
+            headers.extend(value.map(|value| (name.to_owned(), value)));
+        }
+    }
+    let has = |key: &str| section.get(key).is_some() || section.get(&format!("{key}_file")).is_some();
+    if has("user") != has("password") || has("user") && has("token") {
+        section.report_error(INVALID, "user", "the login is incomplete or ambiguous", "`user` with `password`, or `token`");
+    }
+    let bearer = secret(section, lookup, "token").map(|token| format!("Bearer {}", token.expose_secret()));
+    let login = section.optional_text("user").zip(secret(section, lookup, "password"));
+    let basic =
+        login.map(|(user, password)| format!("Basic {}", STANDARD.encode(format!("{user}:{}", password.expose_secret()))));
+    headers.extend(bearer.or(basic).map(|value| ("authorization".to_owned(), value.into())));
+    headers
 }
 
 /// Parses the settings of the file transport.

@@ -61,6 +61,22 @@ pub fn vhost(url: &str) -> Option<String> {
     Some(node(multi_host::split_hosts(url).first()?)?.vhost)
 }
 
+/// Opens a connection to another organisation's broker, at the first node of `url` that accepts it.
+///
+/// # Errors
+/// [`Error::Refused`] if the URL is invalid or the broker rejects the login, and otherwise [`Error::Unreachable`].
+pub async fn connect_to(url: &str, name: &str, limit: Duration) -> Result<lapin::Connection, Error> {
+    let settings = ConnectSettings::new(url, name.to_owned(), limit, limit)?;
+    let mut result = Err(BrokerUrlError::Url.into());
+    for uri in &settings.nodes {
+        result = super::live::open_connection(&settings, uri, limit).await;
+        if result.is_ok() {
+            break;
+        }
+    }
+    result
+}
+
 /// Parses the URL of one node. An IPv6 host is set explicitly, because the library ignores it and would log in at
 /// `localhost`.
 fn node(url: &str) -> Option<AMQPUri> {

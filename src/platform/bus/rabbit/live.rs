@@ -167,20 +167,8 @@ async fn connect_to(
     if probe_first && uri.scheme == AMQPScheme::AMQP {
         probe_protocol(uri, share).await.map_err(|error| Error::Unreachable(error.to_string()))?;
     }
-    let properties = ConnectionProperties::default().with_connection_name(settings.name.as_str().into());
-    let runtime = lapin::runtime::default_runtime().map_err(|error| to_bus_error(&error))?;
-    let (limit, tls) = (share.max(MIN_NODE_TIMEOUT).min(settings.connect_limit), settings.tls.clone());
-    let connecting = Connection::connector(
-        uri.clone(),
-        runtime,
-        async move |uri, runtime| {
-            let stream = uri.connect_with_config_async(tls.as_ref(), &runtime);
-            timeout(limit, stream).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())).map_err(lapin::Error::from)
-        },
-        properties,
-    );
-    // The handshake gets a slightly longer timeout than the socket connect inside it.
-    let connection = Opaque::new(with_timeout(limit + limit / 2, connecting).await?);
+    let limit = share.max(MIN_NODE_TIMEOUT).min(settings.connect_limit);
+    let connection = Opaque::new(open_connection(settings, uri, limit).await?);
     let (changed, blocked) = watch::channel(false);
     let (suspect, lost, abandoned, last_delivery, publishing) = Default::default();
     let (choice, call_limit) = (Arc::clone(&settings.choice), settings.call_limit);
@@ -228,4 +216,25 @@ pub(super) fn to_bus_error(error: &lapin::Error) -> Error {
         }
         _ => Error::Unreachable(protocol.get_message().to_string()),
     }
+}
+
+/// Connects to one node and logs in. `limit` is the timeout of the socket, and the handshake gets half as much again.
+pub(super) async fn open_connection(
+    settings: &ConnectSettings,
+    uri: &lapin::uri::AMQPUri,
+    limit: Duration,
+) -> Result<Connection, Error> {
+    let properties = ConnectionProperties::default().with_connection_name(settings.name.as_str().into());
+    let runtime = lapin::runtime::default_runtime().map_err(|error| to_bus_error(&error))?;
+    let tls = settings.tls.clone();
+    let connecting = Connection::connector(
+        uri.clone(),
+        runtime,
+        async move |uri, runtime| {
+            let stream = uri.connect_with_config_async(tls.as_ref(), &runtime);
+            timeout(limit, stream).await.unwrap_or_else(|_| Err(std::io::ErrorKind::TimedOut.into())).map_err(lapin::Error::from)
+        },
+        properties,
+    );
+    with_timeout(limit + limit / 2, connecting).await
 }

@@ -39,7 +39,7 @@ mod publish;
 pub mod tap;
 mod topology;
 
-pub use self::connect_settings::vhost;
+pub use self::connect_settings::{connect_to, vhost};
 use self::{
     connect_settings::ConnectSettings,
     consumer::RabbitConsumer,

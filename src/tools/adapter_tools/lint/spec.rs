@@ -50,10 +50,12 @@ fn replace_secrets(table: &toml::Table, kind: SourceKind) -> toml::Table {
     let value = |name: &str| {
         Toml::String(match name {
             "url" if kind == SourceKind::Soap => "http://127.0.0.1/".to_owned(),
+            "url" if kind.is_queue() => format!("{}://lint@lint.invalid", kind.as_str()),
             "url" => database(table).to_owned(),
             "base" | "token_url" => "http://127.0.0.1/".to_owned(),
             "timeout" | "settle" => "2s".to_owned(),
             "sftp" => "sftp://lint@lint.invalid/".to_owned(),
+            "ftp" => "ftps://lint@lint.invalid/".to_owned(),
             "sftp_host_key" => format!("SHA256:{}", "A".repeat(43)),
             _ => "stand-in-for-a-secret-of-32-bytes".to_owned(),
         })

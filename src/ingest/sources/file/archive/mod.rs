@@ -11,8 +11,9 @@ use std::{
 
 use bytes::Bytes;
 use serde::Deserialize;
-use zip::ZipArchive;
+use zip::{ZipArchive, ZipReadOptions, result::ZipError};
 
+mod gzip;
 mod names;
 #[cfg(test)]
 mod tests;
@@ -24,6 +25,7 @@ use formats::{
     inflate::{self, InflateBudget, broken},
     options, resource_exhaustion, sidecar,
 };
+pub use gzip::Gzip;
 pub(super) use names::decode_file_name;
 pub use names::{NAME, NESTED};
 use names::{base_name, checked_name, is_junk_file};
@@ -75,11 +77,16 @@ pub struct Archive {
     inner: Arc<dyn Format>,
     files: Vec<String>,
     limits: ArchiveLimits,
+    password: Option<String>,
 }
 
 impl Archive {
     pub fn new(inner: Arc<dyn Format>, files: Vec<String>, limits: ArchiveLimits) -> Self {
-        Self { inner, files, limits }
+        Self { inner, files, limits, password: None }
+    }
+
+    pub fn with_password(self, password: Option<String>) -> Self {
+        Self { password, ..self }
     }
 
     fn open<R: Read + Seek>(&self, input: R) -> Result<OpenArchive<R>, Fault> {
@@ -99,7 +106,14 @@ impl Archive {
         let members: Vec<(String, usize)> = entries.iter().filter(|(name, _)| wanted(name)).cloned().collect();
         let sidecar_extension = self.inner.companion();
         let sidecars = sidecar_extension.map(|ending| sidecar_indexes(&entries, &members, ending)).unwrap_or_default();
-        Ok(OpenArchive { zip, members, sidecars, budget: InflateBudget::new(limits), sidecar_extension })
+        Ok(OpenArchive {
+            zip,
+            members,
+            sidecars,
+            budget: InflateBudget::new(limits),
+            sidecar_extension,
+            password: self.password.clone(),
+        })
     }
 }
 
@@ -166,6 +180,7 @@ struct OpenArchive<R> {
     sidecars: Vec<Option<usize>>,
     budget: InflateBudget,
     sidecar_extension: Option<&'static str>,
+    password: Option<String>,
 }
 
 impl<R: Read + Seek> OpenArchive<R> {
@@ -178,8 +193,14 @@ impl<R: Read + Seek> OpenArchive<R> {
     }
 
     fn inflate(&mut self, entry: usize) -> Result<Vec<u8>, Fault> {
-        let mut entry =
-            self.zip.by_index(entry).map_err(|_| broken("an entry cannot be read").expected("stored or deflated entries"))?;
+        let options = ZipReadOptions::new().password(self.password.as_deref().map(str::as_bytes));
+        let mut entry = self.zip.by_index_with_options(entry, options).map_err(|error| match error {
+            ZipError::InvalidPassword => broken("the archive has another password than `archive_password`"),
+            ZipError::UnsupportedArchive(ZipError::PASSWORD_REQUIRED) => {
+                broken("the archive has a password").hint("set `archive_password` in the adapter's `[source]`")
+            }
+            _ => broken("an entry cannot be read").expected("stored or deflated entries"),
+        })?;
         self.budget.inflate(&mut entry)
     }
 }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use russh::{AlgorithmKind, Preferred, cipher, client::GexParams, kex, keys::Algorithm, mac};
 
-use super::{SFTP_HANDSHAKE, options::SftpTarget};
+use super::{SFTP_HANDSHAKE, options::SshSettings};
 use errors::Fault;
 
 /// Key exchanges offered after the library's defaults, because a hardened server may have no others. The large groups take
@@ -29,9 +29,9 @@ const MAX_LISTED_NAMES: usize = 8;
 ///
 /// A server has several host keys and presents the first type requested. If the pinned key's type is known, only that type is
 /// requested. Otherwise all types are requested except those in `shown`, whose keys did not match in earlier attempts.
-pub fn preferred(target: &SftpTarget, shown: &[Algorithm]) -> Preferred {
+pub fn preferred(ssh: &SshSettings, shown: &[Algorithm]) -> Preferred {
     let default = Preferred::DEFAULT;
-    let wanted = |algorithm: &&Algorithm| match &target.pinned.algorithm {
+    let wanted = |algorithm: &&Algorithm| match &ssh.pinned.algorithm {
         Some(pinned) => is_same_key_type(algorithm, pinned),
         None => !shown.iter().any(|shown| is_same_key_type(algorithm, shown)),
     };
@@ -39,7 +39,7 @@ pub fn preferred(target: &SftpTarget, shown: &[Algorithm]) -> Preferred {
     let kex = default.kex.iter().chain(&MORE_EXCHANGES).copied().collect();
     let cipher = default.cipher.iter().chain([&cipher::AES_128_GCM]).copied().collect();
     let mut preferred = Preferred { key: Cow::Owned(key), kex, cipher, ..default };
-    if target.legacy {
+    if ssh.legacy {
         preferred.kex = preferred.kex.iter().chain(&LEGACY_EXCHANGES).copied().collect();
         preferred.mac = preferred.mac.iter().chain(&LEGACY_MACS).copied().collect();
         preferred.cipher = preferred.cipher.iter().chain(&LEGACY_CIPHERS).copied().collect();

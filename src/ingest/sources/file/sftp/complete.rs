@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::{RemoteStat, SettledFile, SftpConnection, SftpFetcher};
+use super::{RemoteConnection, RemoteStat, SettledFile, SftpFetcher};
 use crate::{
     Error,
     file::{
@@ -33,7 +33,7 @@ impl SftpFetcher {
     /// period. Returns early if it changes or disappears, or the hub stops.
     pub(super) async fn await_complete(
         &self,
-        connection: &SftpConnection,
+        connection: &RemoteConnection,
         file: &SettledFile,
         stat: RemoteStat,
     ) -> Result<UploadOutcome, Error> {

@@ -12,7 +12,7 @@ use super::{
     RESPONSE_TIMEOUT, SFTP_HOST_KEY, SFTP_REFUSED,
     algorithms::{group, no_common_algorithm_error, preferred},
     login::log_in,
-    options::{Login, PinnedHostKey, SftpTarget},
+    options::{Login, PinnedHostKey, RemoteFolder, SshSettings},
     session::{unavailable_error, with_step_timeout},
 };
 use crate::{Error, login_backoff::Account};
@@ -44,18 +44,18 @@ impl client::Handler for HostKeyVerifier {
     }
 }
 
-pub(super) fn account(target: &SftpTarget) -> Account {
+pub(super) fn account(target: &RemoteFolder, ssh: &SshSettings) -> Account {
     let server = format!("{}:{}", target.host, target.port);
     let with = |credential: &str| Account::new(&target.user, &[server.as_str(), credential], |fault| fault.code == SFTP_REFUSED);
-    match &target.login {
+    match &ssh.login {
         Login::Password(password) => with(password),
         Login::Key(key) => with(&key.fingerprint(HashAlg::Sha256).to_string()).with_key(),
     }
 }
 
-pub(super) async fn connect_and_log_in(target: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> {
-    let mut handle = connect(target).await?;
-    let result = with_step_timeout(log_in(&mut handle, &target.user, &target.login))
+pub(super) async fn connect_and_log_in(target: &RemoteFolder, ssh: &SshSettings) -> Result<Handle<HostKeyVerifier>, Error> {
+    let mut handle = connect(target, ssh).await?;
+    let result = with_step_timeout(log_in(&mut handle, &target.user, &ssh.login))
         .await?
         .map_err(|_| unavailable_error("the login failed"))?;
     result.map(|()| handle).map_err(|reason| {
@@ -66,15 +66,15 @@ pub(super) async fn connect_and_log_in(target: &SftpTarget) -> Result<Handle<Hos
 
 /// Performs the SSH handshake and verifies the pinned host key. If only a fingerprint is pinned, tries each key type that the
 /// server has.
-async fn connect(target: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> {
+async fn connect(target: &RemoteFolder, ssh: &SshSettings) -> Result<Handle<HostKeyVerifier>, Error> {
     let mut shown = Vec::new();
     loop {
         let mut config = client::Config::default();
-        (config.inactivity_timeout, config.preferred, config.gex) = (Some(RESPONSE_TIMEOUT), preferred(target, &shown), group());
-        let verifier = HostKeyVerifier { pinned: target.pinned.clone() };
+        (config.inactivity_timeout, config.preferred, config.gex) = (Some(RESPONSE_TIMEOUT), preferred(ssh, &shown), group());
+        let verifier = HostKeyVerifier { pinned: ssh.pinned.clone() };
         match with_step_timeout(client::connect(Arc::new(config), (target.host.as_str(), target.port), verifier)).await? {
             Ok(handle) => return Ok(handle),
-            Err(ConnectError::HostKey(algorithm)) if target.pinned.algorithm.is_none() && shown.len() < MAX_HOST_KEY_TYPES => {
+            Err(ConnectError::HostKey(algorithm)) if ssh.pinned.algorithm.is_none() && shown.len() < MAX_HOST_KEY_TYPES => {
                 shown.push(algorithm)
             }
             Err(ConnectError::Ssh(russh::Error::NoCommonAlgo { kind: AlgorithmKind::Key, .. })) if !shown.is_empty() => {
@@ -82,7 +82,7 @@ async fn connect(target: &SftpTarget) -> Result<Handle<HostKeyVerifier>, Error> 
             }
             Err(ConnectError::HostKey(_)) => return Err(host_key_mismatch()),
             Err(ConnectError::Ssh(russh::Error::NoCommonAlgo { kind, ours, theirs })) => {
-                return Err(Error::Refused(no_common_algorithm_error(kind, &ours, &theirs, target.legacy)));
+                return Err(Error::Refused(no_common_algorithm_error(kind, &ours, &theirs, ssh.legacy)));
             }
             Err(ConnectError::Ssh(russh::Error::IO(error))) => return Err(unavailable_error(&error.kind().to_string())),
             Err(ConnectError::Ssh(_)) => return Err(unavailable_error("the handshake failed")),

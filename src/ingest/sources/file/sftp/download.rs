@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use super::{FirstSighting, RemoteStat, SFTP_REFUSED, SFTP_UNREACHABLE, SftpConnection, SftpFetcher, session};
+use super::{FirstSighting, RemoteConnection, RemoteStat, SFTP_REFUSED, SFTP_UNREACHABLE, SftpFetcher, session};
 use crate::{
     Error,
     file::{complete::UploadOutcome, database_error, disk_error, truncated::looks_truncated},
@@ -31,7 +31,7 @@ impl SftpFetcher {
     /// Downloads files that belong together, such as a table and its memo file, into the drop folder, then removes them from
     /// the server or stores them as fetched. Returns `false` if a file changed meanwhile or its name is taken locally, so that
     /// the group is fetched again later.
-    pub(super) async fn download_group(&self, connection: &SftpConnection, files: &[SettledFile]) -> Result<bool, Error> {
+    pub(super) async fn download_group(&self, connection: &RemoteConnection, files: &[SettledFile]) -> Result<bool, Error> {
         let downloaded = Box::pin(self.copy_and_rename(connection, files)).await;
         for file in files {
             let _ = std::fs::remove_file(self.temp_path(file));
@@ -52,7 +52,7 @@ impl SftpFetcher {
     /// and mtime and its digest, or `None` if a file is incomplete or changed, or its name is taken.
     async fn copy_and_rename(
         &self,
-        connection: &SftpConnection,
+        connection: &RemoteConnection,
         files: &[SettledFile],
     ) -> Result<Option<Vec<(RemoteStat, String)>>, Error> {
         let mut copies = Vec::new();
@@ -93,7 +93,7 @@ impl SftpFetcher {
     /// as fetched, so that it is not downloaded again. A failed removal is queued for a retry and returned as an error.
     async fn remove_or_record(
         &self,
-        connection: &SftpConnection,
+        connection: &RemoteConnection,
         file: &SettledFile,
         stat: RemoteStat,
         digest: &str,
@@ -117,7 +117,7 @@ impl SftpFetcher {
 
     /// Tries again to remove fetched files from the SFTP server whose removal failed, skipping files that have changed. Stops
     /// at the first failure and moves that file to the end of the queue.
-    pub(super) async fn retry_removals(&self, connection: &SftpConnection) {
+    pub(super) async fn retry_removals(&self, connection: &RemoteConnection) {
         let mut pending = self.pending_removals.lock().await;
         while let Some((path, stat)) = pending.pop_front() {
             if connection.remove_unchanged(&path, stat).await.is_err() {
@@ -131,7 +131,7 @@ impl SftpFetcher {
     /// remote file no longer has the size and mtime in `stat`.
     async fn copy(
         &self,
-        connection: &SftpConnection,
+        connection: &RemoteConnection,
         path: &str,
         part: &Path,
         stat: RemoteStat,

@@ -1,4 +1,4 @@
-//! Fetches files from an SFTP server into the drop folder, where they are read like any other file.
+//! Fetches files from an SFTP or FTP server into the drop folder, where they are read like any other file.
 //!
 //! The drop folder's rules apply before fetching: only regular files, no hidden or temporary names, and no file whose size or
 //! mtime changes between two checks. Files that stay on the server are remembered by their listed name, size and mtime.
@@ -23,18 +23,20 @@ mod algorithms;
 mod complete;
 mod connect;
 mod download;
+mod ftp;
 mod login;
 mod options;
 mod order;
 mod raw_name;
+mod remote;
 mod session;
 #[cfg(test)]
 mod tests;
 mod unfetchable;
 
 use download::SettledFile;
-pub use options::{Options, SftpTarget};
-pub use session::SftpConnection;
+pub use options::{Options, RemoteFolder};
+pub use remote::RemoteConnection;
 use unfetchable::UnfetchableFiles;
 
 /// The SFTP server cannot be reached, or failed.
@@ -49,6 +51,11 @@ pub const SFTP_TOO_LARGE: Code = Code::new(3523);
 pub const SFTP_HANDSHAKE: Code = Code::new(3524);
 /// A file of the SFTP server has a name by which it cannot be fetched.
 pub const SFTP_NAME: Code = Code::new(3525);
+
+/// The FTP server cannot be reached, or failed.
+pub const FTP_UNREACHABLE: Code = Code::new(3526);
+/// The FTP server rejects the login or a request, or its certificate is not trusted.
+pub const FTP_REFUSED: Code = Code::new(3527);
 
 /// Maximum number of names looked up in one SQL statement.
 const LOOKUP_CHUNK: usize = 10_000;
@@ -78,7 +85,7 @@ struct FirstSighting {
 /// Fetches one object's files from a folder on an SFTP server.
 #[derive(Clone)]
 pub struct SftpFetcher {
-    pub target: SftpTarget,
+    pub target: RemoteFolder,
     pub store: Store,
     pub system: System,
     /// The drop folder of the system.
@@ -102,7 +109,7 @@ impl SftpFetcher {
     /// Downloads the new files that stay unchanged for the `settle` time from the SFTP server into the drop folder, and returns
     /// their number. An oversized file does not block the others.
     pub async fn fetch(&self) -> Result<usize, Error> {
-        let mut connection = SftpConnection::open(&self.target).await?;
+        let mut connection = RemoteConnection::open(&self.target).await?;
         self.retry_removals(&connection).await;
         let first = match self.first_check(&connection).await {
             Ok(found) if !found.is_empty() => found,
@@ -115,7 +122,7 @@ impl SftpFetcher {
         if self.settle > RESPONSE_TIMEOUT / 2 {
             connection.close().await;
             tokio::time::sleep(self.settle).await;
-            connection = SftpConnection::open(&self.target).await?;
+            connection = RemoteConnection::open(&self.target).await?;
         } else {
             tokio::time::sleep(self.settle).await;
         }
@@ -124,7 +131,7 @@ impl SftpFetcher {
         fetched
     }
 
-    async fn first_check(&self, connection: &SftpConnection) -> Result<BTreeMap<String, FirstSighting>, Error> {
+    async fn first_check(&self, connection: &RemoteConnection) -> Result<BTreeMap<String, FirstSighting>, Error> {
         let mut found = BTreeMap::new();
         for (name, listed) in self.list_new_files(connection).await? {
             let result = if self.local_name(&name).is_some() { connection.stat(&self.path(&name)).await } else { Ok(None) };
@@ -145,7 +152,7 @@ impl SftpFetcher {
     /// reread.
     async fn fetch_settled(
         &self,
-        connection: &SftpConnection,
+        connection: &RemoteConnection,
         mut settled: BTreeMap<String, FirstSighting>,
     ) -> Result<usize, Error> {
         let now = self.list_new_files(connection).await?;
@@ -193,7 +200,7 @@ impl SftpFetcher {
 
     /// Lists the files on the SFTP server that match this source object's patterns and were not fetched before, keyed by the
     /// name that the server lists. A reread includes fetched files too.
-    async fn list_new_files(&self, connection: &SftpConnection) -> Result<BTreeMap<String, RemoteStat>, Error> {
+    async fn list_new_files(&self, connection: &RemoteConnection) -> Result<BTreeMap<String, RemoteStat>, Error> {
         let is_wanted =
             |listed: &str| folder::is_final_name(listed) && unfetchable::decode_matching_name(&self.globs, listed).is_some();
         let (mut found, listing_error) = connection.list(&self.target.path, is_wanted).await?;

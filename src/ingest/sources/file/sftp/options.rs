@@ -1,6 +1,9 @@
-//! Parses and validates the options of an SFTP server without connecting to it.
+//! Parses and validates the options of an SFTP or FTP server without connecting to it.
 
-use std::sync::Arc;
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use russh::keys::{Algorithm, HashAlg, PrivateKey, PublicKey, decode_secret_key};
 use serde::Deserialize;
@@ -12,11 +15,12 @@ use urls::multi_host;
 /// The default maximum size in bytes of a fetched file.
 const DEFAULT_MAX_FILE_BYTES: u64 = 4 << 30;
 
-/// The SFTP options as written in `[source]`, plus the drop folder's `settle`.
+/// The SFTP and FTP options as written in `[source]`, plus those of the drop folder.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Options {
     pub settle: Option<String>,
+    pub archive_password: Option<String>,
     sftp: Option<String>,
     sftp_key: Option<String>,
     sftp_password: Option<String>,
@@ -24,22 +28,47 @@ pub struct Options {
     sftp_limit: Option<u64>,
     sftp_remove: Option<bool>,
     sftp_legacy: Option<bool>,
+    ftp: Option<String>,
+    ftp_password: Option<String>,
+    ftp_ca_file: Option<PathBuf>,
+    ftp_limit: Option<u64>,
+    ftp_remove: Option<bool>,
 }
 
-/// The validated settings of an SFTP folder: server, path, credentials and pinned host key.
+/// The validated settings of a folder on an SFTP or FTP server.
 #[derive(Clone)]
-pub struct SftpTarget {
+pub struct RemoteFolder {
     pub host: String,
     pub port: u16,
     pub user: String,
     pub path: String,
-    pub login: Login,
-    pub pinned: PinnedHostKey,
+    pub protocol: Protocol,
     pub limit: u64,
     /// Whether files are removed from the server after they are fetched.
     pub remove: bool,
+}
+
+#[derive(Clone)]
+pub enum Protocol {
+    Sftp(SshSettings),
+    Ftp(FtpSettings),
+}
+
+#[derive(Clone)]
+pub struct SshSettings {
+    pub login: Login,
+    pub pinned: PinnedHostKey,
     /// Whether SHA-1 key exchanges and MACs, and ciphers of that era, are allowed.
     pub legacy: bool,
+}
+
+#[derive(Clone)]
+pub struct FtpSettings {
+    pub password: Arc<str>,
+    /// Whether to use explicit TLS (RFC 4217) for commands and data.
+    pub tls: bool,
+    /// The CA certificates that replace those of the system.
+    pub ca_file: Option<PathBuf>,
 }
 
 #[derive(Clone)]
@@ -84,11 +113,43 @@ impl Options {
         Self { sftp: text(address), sftp_key: text(key), sftp_host_key: text(host_key), ..Self::default() }
     }
 
-    /// Validates the options and returns the SFTP settings, or `None` if the source has no SFTP server.
+    /// Creates options from an `ftp://` or `ftps://` URL that includes the password.
+    pub fn with_ftp(url: &url::Url, ca_file: Option<&Path>) -> Self {
+        let (mut address, ftp_password) = (url.clone(), url.password().map(percent_decode));
+        let _ = address.set_password(None);
+        Self { ftp: Some(address.into()), ftp_password, ftp_ca_file: ca_file.map(Path::to_owned), ..Self::default() }
+    }
+
+    /// Validates the options and returns the remote folder, or `None` if the source has no server.
     ///
     /// # Errors
     /// Returns an error for each invalid or missing option.
-    pub fn to_target(&self) -> Result<Option<SftpTarget>, Vec<Fault>> {
+    pub fn to_target(&self) -> Result<Option<RemoteFolder>, Vec<Fault>> {
+        match (self.sftp_folder()?, self.ftp_folder().map_err(|fault| vec![fault])?) {
+            (Some(_), Some(_)) => Err(vec![options::invalid_option("ftp", "cannot be combined with `sftp`")]),
+            (sftp, ftp) => Ok(sftp.or(ftp)),
+        }
+    }
+
+    fn ftp_folder(&self) -> Result<Option<RemoteFolder>, Fault> {
+        let invalid = |reason: &str| options::invalid_option("ftp", reason).expected("`ftps://user@host:21/folder`");
+        let Some(text) = &self.ftp else {
+            let has_options = self.ftp_password.is_some()
+                || self.ftp_ca_file.is_some()
+                || self.ftp_limit.is_some()
+                || self.ftp_remove.is_some();
+            return if has_options { Err(invalid("is required when other `ftp_` options are set")) } else { Ok(None) };
+        };
+        let is_valid = |url: &url::Url| {
+            matches!(url.scheme(), "ftp" | "ftps") && url.password().is_none() && !url.username().is_empty() && url.has_host()
+        };
+        let url = url::Url::parse(text).ok().filter(is_valid).ok_or_else(|| invalid("is not the URL of an FTP folder"))?;
+        let password = self.ftp_password.as_deref().ok_or_else(|| options::invalid_option("ftp_password", "is required"))?;
+        let settings = FtpSettings { password: password.into(), tls: url.scheme() == "ftps", ca_file: self.ftp_ca_file.clone() };
+        Ok(Some(RemoteFolder::new(&url, Protocol::Ftp(settings), self.ftp_limit, self.ftp_remove)))
+    }
+
+    fn sftp_folder(&self) -> Result<Option<RemoteFolder>, Vec<Fault>> {
         let Some(text) = &self.sftp else {
             let has_credentials =
                 [&self.sftp_key, &self.sftp_password, &self.sftp_host_key].iter().any(|option| option.is_some());
@@ -113,17 +174,8 @@ impl Options {
         let (Some(url), Some(login), Some(pinned), true) = (valid_url, login, pinned, faults.is_empty()) else {
             return Err(faults);
         };
-        Ok(Some(SftpTarget {
-            host: multi_host::ipv6(url).unwrap_or_else(|| url.host_str().unwrap_or_default().to_owned()),
-            port: url.port().unwrap_or(22),
-            user: percent_decode(url.username()),
-            path: folder(url.path()),
-            login,
-            pinned,
-            limit: self.sftp_limit.unwrap_or(DEFAULT_MAX_FILE_BYTES),
-            remove: self.sftp_remove.unwrap_or(false),
-            legacy: self.sftp_legacy.unwrap_or(false),
-        }))
+        let settings = SshSettings { login, pinned, legacy: self.sftp_legacy.unwrap_or(false) };
+        Ok(Some(RemoteFolder::new(url, Protocol::Sftp(settings), self.sftp_limit, self.sftp_remove)))
     }
 
     fn login(&self) -> Result<Login, Fault> {
@@ -131,6 +183,20 @@ impl Options {
             (Some(key), None) => private_key(key).map(|key| Login::Key(Arc::new(key))),
             (None, Some(password)) => Ok(Login::Password(password.as_str().into())),
             _ => Err(options::invalid_option("sftp_key", "set exactly one of `sftp_key` and `sftp_password`")),
+        }
+    }
+}
+
+impl RemoteFolder {
+    fn new(url: &url::Url, protocol: Protocol, limit: Option<u64>, remove: Option<bool>) -> Self {
+        Self {
+            host: multi_host::ipv6(url).unwrap_or_else(|| url.host_str().unwrap_or_default().to_owned()),
+            port: url.port().unwrap_or(if matches!(protocol, Protocol::Sftp(_)) { 22 } else { 21 }),
+            user: percent_decode(url.username()),
+            path: folder(url.path()),
+            protocol,
+            limit: limit.unwrap_or(DEFAULT_MAX_FILE_BYTES),
+            remove: remove.unwrap_or(false),
         }
     }
 }

@@ -14,7 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use super::{
     RESPONSE_TIMEOUT, RemoteStat, SFTP_REFUSED, SFTP_UNREACHABLE,
     connect::{HostKeyVerifier, account, connect_and_log_in},
-    options::SftpTarget,
+    options::{RemoteFolder, SshSettings},
     raw_name,
 };
 use crate::Error;
@@ -38,8 +38,8 @@ pub struct SftpConnection {
 }
 
 impl SftpConnection {
-    pub async fn open(target: &SftpTarget) -> Result<Self, Error> {
-        let handle = account(target).log_in(Box::pin(connect_and_log_in(target))).await?;
+    pub async fn open(target: &RemoteFolder, ssh: &SshSettings) -> Result<Self, Error> {
+        let handle = account(target, ssh).log_in(Box::pin(connect_and_log_in(target, ssh))).await?;
         let session = async {
             let channel = handle.channel_open_session().await.map_err(|_| unavailable_error("cannot open a channel"))?;
             channel.request_subsystem(true, "sftp").await.map_err(|_| unavailable_error("no SFTP subsystem"))?;
@@ -75,13 +75,6 @@ impl SftpConnection {
         with_step_timeout(self.sftp.open(raw_name::unescape_name(path))).await?.map_err(|error| classify(&error))
     }
 
-    /// Downloads a whole file, or its first `limit` bytes.
-    pub async fn bytes(&self, path: &str, limit: u64) -> Result<Vec<u8>, Error> {
-        let (mut file, mut bytes) = (self.read(path).await?.take(limit), Vec::new());
-        copy_with_timeout(&mut file, &mut bytes, RESPONSE_TIMEOUT).await?;
-        Ok(bytes)
-    }
-
     /// Uploads a file under a temporary name, and then replaces any file called `name` with it.
     pub async fn write(&self, folder: &str, name: &str, mut bytes: &[u8]) -> Result<(), Error> {
         let part = format!("{folder}/.{name}.part");
@@ -98,13 +91,7 @@ impl SftpConnection {
         with_step_timeout(self.sftp.rename(part, path)).await?.map_err(|error| classify(&error))
     }
 
-    /// Removes a fetched file from the server, unless its size or mtime now differs from `read` because its sender has changed
-    /// or replaced it. SFTP removes by name only, so a race window of one round trip remains.
-    pub async fn remove_unchanged(&self, path: &str, read: RemoteStat) -> Result<(), Error> {
-        if self.stat(path).await? == Some(read) { self.remove(path).await } else { Ok(()) }
-    }
-
-    async fn remove(&self, path: &str) -> Result<(), Error> {
+    pub async fn remove(&self, path: &str) -> Result<(), Error> {
         match with_step_timeout(self.sftp.remove_file(raw_name::unescape_name(path))).await? {
             Err(error) if !is_missing(&error) => Err(classify(&error)),
             _ => Ok(()),
@@ -153,7 +140,7 @@ fn within<'a, T>(limit: Duration, work: impl Future<Output = T> + Send + 'a) -> 
 }
 
 /// Copies a stream with a timeout per chunk, because the whole transfer may take long on a slow connection.
-async fn copy_with_timeout<R, W>(from: &mut R, to: &mut W, limit: Duration) -> Result<(), Error>
+pub async fn copy_with_timeout<R, W>(from: &mut R, to: &mut W, limit: Duration) -> Result<(), Error>
 where
     R: AsyncRead + Unpin + Send,
     W: AsyncWrite + Unpin + Send,

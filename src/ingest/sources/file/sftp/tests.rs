@@ -275,7 +275,8 @@ async fn wrong_password_is_retried_only_when_a_poll_is_requested() {
     let server = Server { listed: file_attributes(4, Some(60)), stat: file_attributes(4, Some(60)), ..Server::default() };
     let right = Box::pin(source_of(server.clone(), dir.path())).await;
     let mut wrong = right.clone();
-    wrong.target.login = options::Login::Password("wrong".into());
+    let options::Protocol::Sftp(ssh) = &mut wrong.target.protocol else { panic!("the server speaks SFTP") };
+    ssh.login = options::Login::Password("wrong".into());
     for (logins, wait) in [(1, "for 1 min"), (2, "for 5 min")] {
         let objects = futures_util::future::join_all((0..3).map(|_| Box::pin(wrong.fetch())));
         for fetched in in_poll_scope(Some(Instant::now()), objects).await {

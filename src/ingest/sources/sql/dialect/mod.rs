@@ -138,15 +138,12 @@ pub fn valid_type(kind: &str) -> bool {
     kind.len() <= 64 && kind.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, ' ' | '_' | '(' | ')' | ','))
 }
 
-/// Returns whether a table or column name is valid: letters (including Chinese), digits, `_`, `$` and `#`, not starting with
-/// a digit. `schema` allows one schema prefix.
+/// Returns whether a table or column name is valid. Names are always quoted, so only the characters that some driver would take
+/// for a quote or a parameter are excluded. `schema` allows one schema prefix.
 pub fn valid_identifier(name: &str, schema: bool) -> bool {
     let parts: Vec<&str> = name.split('.').collect();
-    let part = |part: &&str| {
-        let first = part.chars().next();
-        let good = part.chars().all(|c| c.is_alphanumeric() || matches!(c, '_' | '$' | '#'));
-        good && part.len() <= 128 && first.is_some_and(|c| !c.is_numeric())
-    };
+    let is_excluded = |c: char| c.is_control() || "\"'`;?\\[]{}".contains(c);
+    let part = |part: &&str| (1..=128).contains(&part.len()) && part.trim() == *part && !part.contains(is_excluded);
     parts.len() <= 1 + usize::from(schema) && parts.iter().all(part)
 }
 
@@ -156,10 +153,10 @@ mod tests {
 
     #[test]
     fn unsafe_identifiers_are_rejected() {
-        for name in ["DB_FAMILY", "dbo.T_FAMILY", "家庭", "A$B#1", "_x"] {
+        for name in ["DB_FAMILY", "dbo.T_FAMILY", "家庭", "A$B#1", "_x", "a b", "1a", "gl-2026", "金额(元)"] {
             assert!(valid_identifier(name, true), "{name}");
         }
-        for name in ["", "a b", "a\"b", "a;b", "1a", "a.b.c", "a--", "a'", "a`", "x)", ".a", "a.", "a]", "a[b"] {
+        for name in ["", "a ", "a\"b", "a;b", "a?", "a.b.c", "a'", "a`", ".a", "a.", "a]", "a[b"] {
             assert!(!valid_identifier(name, true), "{name}");
         }
         assert!(!valid_identifier("a.b", false));

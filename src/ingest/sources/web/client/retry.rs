@@ -14,7 +14,7 @@ use url::Url;
 use super::{retry_after, transport_error};
 use crate::{Error, UNREACHABLE, login_backoff::Account};
 use errors::{Code, Fault};
-use formats::options;
+use formats::{inflate, options};
 use model::clock;
 
 /// The server returned a status that a retry cannot fix.
@@ -191,6 +191,7 @@ impl RetryingClient {
         if request.reads.contains(&status.as_u16()) {
             let headers = response.headers().clone();
             let Ok(bytes) = body(response).await else { return retry(None, "the response was interrupted") };
+            let Ok(bytes) = decompress(&headers, bytes) else { return retry(None, "the gzip response is damaged") };
             return match read(status.as_u16(), &headers, bytes) {
                 ResponseOutcome::Done(value) => Ok(AttemptOutcome::Done(Reply::Read(value))),
                 ResponseOutcome::Permanent(fault) => Err(Error::Refused(fault.in_file(request.shown))),
@@ -252,6 +253,7 @@ pub fn status_error(status: u16) -> Fault {
         401 => "check `token`, or `client_id` and `client_secret`",
         403 => "check `token`, or `client_id` and `client_secret`, and that no proxy blocks the hub",
         407 => transport_error::PROXY_LOGIN,
+        405 => "if the list is requested by POST, set `method = \"POST\"`",
         300..=399 => "redirects are not followed: configure the final URL",
         _ => "check the URL and the parameters",
     };
@@ -275,6 +277,13 @@ async fn body(mut response: reqwest::Response) -> Result<Option<Vec<u8>>, reqwes
         bytes.extend_from_slice(&chunk);
     }
     Ok(Some(bytes))
+}
+
+/// Decompresses a body whose `Content-Encoding` is gzip. Returns `None` if the result exceeds the limit.
+fn decompress(headers: &HeaderMap, bytes: Option<Vec<u8>>) -> std::io::Result<Option<Vec<u8>>> {
+    let is_gzip = headers.get("content-encoding").is_some_and(|coding| coding.as_bytes().eq_ignore_ascii_case(b"gzip"));
+    let Some(packed) = bytes.as_deref().filter(|bytes| is_gzip && !bytes.is_empty()) else { return Ok(bytes) };
+    inflate::gunzip(packed, BODY_LIMIT as u64)
 }
 
 #[cfg(test)]

@@ -177,6 +177,8 @@ fn read(status: u16, _headers: &HeaderMap, bytes: Option<Vec<u8>>) -> ResponseOu
     let Some(response) = bytes.and_then(|bytes| json::strict(bom::strip_utf8_bom(&bytes), &limits).ok()) else {
         return ResponseOutcome::Permanent(unusable_token_error("the response is not a JSON object"));
     };
+    // Some servers wrap the token like their other responses, in `{"code": 200, "data": {…}}`.
+    let response = if response.get("access_token").is_some() { &response } else { &response["data"] };
     let bearer = response["token_type"].as_str().is_none_or(|kind| kind.eq_ignore_ascii_case("bearer"));
     let token = response["access_token"].as_str().filter(|token| !token.is_empty());
     match token {
@@ -206,6 +208,12 @@ fn unusable_token_error(reason: &str) -> Fault {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn finds_a_token_inside_an_envelope() {
+        let body = br#"{"code": 200, "data": {"access_token": "t", "expires_in": 60}}"#.to_vec();
+        assert!(matches!(read(200, &HeaderMap::new(), Some(body)), ResponseOutcome::Done((token, 60)) if token == "t"));
+    }
 
     /// `expires_in` is optional, so an unusual value must not stop the source.
     #[test]
