@@ -9,9 +9,9 @@ use vrl::{
     diagnostic::{Diagnostic, DiagnosticList, Label, Note, Span},
 };
 
-use super::{PROGRAM_ABORTED, PROGRAM_FAILED, PROGRAM_INVALID, functions};
+use super::{PROGRAM_ABORTED, PROGRAM_FAILED, PROGRAM_INVALID, functions, include};
 use errors::Fault;
-use files::text_file::{FULL_WIDTH_HINT, is_mistyped, line_column};
+use files::text_file::{FULL_WIDTH_HINT, is_mistyped};
 
 /// Maximum number of characters of script source shown in an error.
 const MAX_SNIPPET: usize = 100;
@@ -38,6 +38,12 @@ impl ScriptSource {
         diagnostics.iter().map(|diagnostic| self.compile_fault(diagnostic)).collect()
     }
 
+    /// Adds the file, line and column of the byte `offset` to `fault`.
+    fn locate(&self, fault: Fault, offset: usize) -> Fault {
+        let (file, line, column) = include::locate(&self.text, &self.file, offset);
+        fault.in_file(file).at_row(line).at_column(column.to_string())
+    }
+
     /// Explains why the script does not compile. An unquoted Chinese field name is reported as a single error, because the
     /// compiler fails on each of its characters without naming the cause.
     pub(super) fn explain_compile_failure(&self, diagnostics: &DiagnosticList) -> Vec<Fault> {
@@ -45,9 +51,8 @@ impl ScriptSource {
             let faults = self.compile_faults(diagnostics);
             return self.full_width_typo_error(&faults).into_iter().chain(faults).collect();
         };
-        let (line, column) = line_column(&self.text, at);
         let fault = Fault::new(PROGRAM_INVALID, format!("the field `.{name}` is not quoted"));
-        let fault = fault.in_file(self.file.as_str()).at_row(line).at_column(column.to_string());
+        let fault = self.locate(fault, at);
         vec![fault.expected(format!("`.\"{name}\"`")).hint("quote field names that contain Chinese, spaces or punctuation")]
     }
 
@@ -67,15 +72,14 @@ impl ScriptSource {
 
     fn compile_fault(&self, diagnostic: &Diagnostic) -> Fault {
         let message = one_line(&diagnostic.message);
-        let mut fault = Fault::new(PROGRAM_INVALID, lower_first(&message)).in_file(self.file.as_str());
+        let mut fault = Fault::new(PROGRAM_INVALID, lower_first(&message));
         let at = diagnostic
             .labels
             .iter()
             .find(|label| label.primary && label.span != Span::default())
             .or_else(|| diagnostic.labels.first());
         if let Some(label) = at {
-            let (line, column) = line_column(&self.text, label.span.start());
-            fault = fault.at_row(line).at_column(column.to_string());
+            fault = self.locate(fault, label.span.start());
             if fault.message.starts_with("call to undefined") {
                 let name = function_name(self.snippet(label.span));
                 fault.message = format!("{} `{name}`", fault.message);
@@ -86,6 +90,9 @@ impl ScriptSource {
                     );
                 }
             }
+        }
+        if fault.place.file.is_none() {
+            fault = fault.in_file(self.file.as_str());
         }
         let hint = hints(diagnostic);
         if hint.is_empty() { fault } else { fault.hint(hint) }
@@ -164,10 +171,10 @@ impl ScriptSource {
     }
 
     fn with_snippet_hint(&self, fault: Fault, span: Span) -> Fault {
-        let (line, _) = line_column(&self.text, span.start());
+        let (file, line, _) = include::locate(&self.text, &self.file, span.start());
         let piece = one_line(self.snippet(span));
         let shown: String = piece.chars().take(MAX_SNIPPET).collect();
-        fault.hint(format!("see `{}` line {line}: `{shown}`", self.file))
+        fault.hint(format!("see `{file}` line {line}: `{shown}`"))
     }
 
     fn snippet(&self, span: Span) -> &str {

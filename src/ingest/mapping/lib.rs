@@ -32,6 +32,7 @@ pub mod data;
 pub mod diagnose;
 mod fields;
 pub mod functions;
+pub mod include;
 mod input;
 mod invisible_chars;
 mod mapped;

@@ -34,6 +34,20 @@ const TIME_LIMIT: Duration = Duration::from_secs(2);
 /// Number of steps between timeout checks.
 const CLOCK_STRIDE: u64 = 256;
 
+/// Gives the row's remarks to each output that does not set `quality` itself.
+fn with_remarks(mut result: Value) -> Value {
+    let remarks = functions::remarks::take();
+    let outputs = match &mut result {
+        _ if remarks.is_empty() => &mut [],
+        Value::Array(outputs) => outputs.as_mut_slice(),
+        output => std::slice::from_mut(output),
+    };
+    for output in outputs.iter_mut().filter_map(Value::as_object_mut).filter(|output| !output.contains_key("quality")) {
+        output.insert("quality".into(), Value::Array(remarks.clone()));
+    }
+    result
+}
+
 /// The timeout of one row. It restarts once on expiry, so that a suspended machine does not cause the row to be rejected.
 struct RowTimeout {
     since: Instant,
@@ -159,7 +173,7 @@ impl Mapper {
         cache.value = target.metadata;
         runtime.metadata_cache = Some(cache);
         match result {
-            Ok(_) => output::read(target.value, row, &self.context, &self.source),
+            Ok(_) => output::read(with_remarks(target.value), row, &self.context, &self.source),
             Err(fault) => Err(vec![locate_at_row(invisible_chars::add_invisible_char_hint(*fault, row), row)]),
         }
     }
@@ -178,6 +192,7 @@ impl Mapper {
 
     pub(super) fn resolve(&self, runtime: &mut MapRuntime, target: &mut dyn Target, steps: u64) -> Result<Value, Box<Fault>> {
         runtime.runtime.clear();
+        functions::remarks::take();
         let zone = runtime.zone;
         let mut timeout = RowTimeout { since: Instant::now(), is_renewed: false };
         let mut remaining = steps;

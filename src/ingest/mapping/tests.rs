@@ -94,6 +94,29 @@ fn a_row_becomes_a_record() {
 }
 
 #[test]
+fn remarks_reach_the_outputs_of_their_own_row() {
+    let mapper = compile(
+        r#"record = { "name": clean_name(.XM, "name"), "id_number": id_number!(.SFZH, "id_number") }
+        record.mobile = mobile(.SJ) ?? warn("mobile-invalid", "mobile")
+        if .XM == "" { fixed("never", "name") }
+        output = { "dataset": "person", "op": "upsert", "key": "k", "division": "220105000000", "occurred_at": %read_at }
+        output.record = omit_nulls(record)
+        . = [output, merge(output, { "quality": slice!(remarks(), 0, 0) })]"#,
+    );
+    assert_eq!(mapper.warnings(), []);
+    let map = |name: &str, number: &str, mobile: &str| {
+        mapper.run(&mut runtime(), &row(json!({ "XM": name, "SFZH": number, "SJ": mobile })))
+    };
+    let outputs = map("王芳13904310007", "220171800315004", "无").unwrap();
+    assert_eq!(outputs[0].record, json!({ "name": "王芳", "id_number": "220171198003150046" }));
+    let rules: Vec<&str> = outputs[0].quality.iter().map(|remark| remark.rule.as_str()).collect();
+    assert_eq!((rules, outputs[1].quality.len()), (vec!["id-number-upgraded", "numbers-cleared", "mobile-invalid"], 0));
+
+    assert_eq!(only(map("王芳13904310007", "1", "").unwrap_err()).place.column.as_deref(), Some("SFZH"));
+    assert_eq!(map("王芳", "220171198003150046", "13904310007").unwrap()[0].quality, []);
+}
+
+#[test]
 fn hub_functions_return_the_documented_values() {
     let cases = [
         (r"resident_id_upgrade!(.x)", json!("220171800315004"), json!("220171198003150046")),

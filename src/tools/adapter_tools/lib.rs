@@ -34,7 +34,7 @@ pub const COVERAGE: Code = Code::new(1020);
 /// A source object (one table or file pattern of an adapter) with the analysis of its mapping script.
 pub struct AnalyzedObject<'a> {
     pub object: &'a ObjectSpec,
-    /// The source code of the script.
+    /// The source code of the script, with its includes expanded.
     pub text: String,
     pub flow: DataFlow,
 }
@@ -46,6 +46,7 @@ pub fn analyze_scripts(spec: &AdapterSpec) -> Vec<AnalyzedObject<'_>> {
     for object in &spec.objects {
         // The script existed when the spec was loaded. If it has since been deleted, treat it as having no fields.
         let text = files::text_file::read(&object.program).unwrap_or_default();
+        let text = mapping::include::expand(&text, &object.program).unwrap_or(text);
         analyzed.push(AnalyzedObject { object, flow: DataFlow::of(&text).unwrap_or_default(), text });
     }
     analyzed

@@ -72,7 +72,9 @@ fn compile(table: &Section<'_>, program: &Path, context: MapContext, mode: Compi
         );
         return None;
     }
-    let compiled = read_bounded(program).and_then(|text| MappingScript::new(text, program.display().to_string(), context, mode));
+    let compiled = read_bounded(program)
+        .and_then(|text| mapping::include::expand(&text, program))
+        .and_then(|text| MappingScript::new(text, program.display().to_string(), context, mode));
     compiled.map_err(|faults| faults.into_iter().for_each(|fault| table.report.push(fault))).ok()
 }
 

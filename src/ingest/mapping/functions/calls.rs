@@ -105,14 +105,25 @@ pub(super) struct UnaryCall {
     pub(super) aborts_on_error: bool,
 }
 
+impl UnaryCall {
+    pub(super) fn apply(
+        call: fn(&str) -> Result<String, InvalidValue>,
+        value: &Value,
+        aborts_on_error: bool,
+        ctx: &Context,
+    ) -> Resolved {
+        let mut result = with_text(value, call).ok_or_else(|| not_text_error(value))?;
+        if result.is_err() && aborts_on_error && ctx.target().get_secret(invisible_chars::LENIENT).is_some() {
+            result = with_text(value, |text| call(&text.replace(invisible_chars::REMOVABLE_CHARS, ""))).unwrap_or(result);
+        }
+        result.map(Value::from).map_err(|invalid| invalid.to_string().into())
+    }
+}
+
 impl FunctionExpression for UnaryCall {
     fn resolve(&self, ctx: &mut Context) -> Resolved {
         let value = self.value.resolve(ctx)?;
-        let mut result = with_text(&value, self.call).ok_or_else(|| not_text_error(&value))?;
-        if result.is_err() && self.aborts_on_error && ctx.target().get_secret(invisible_chars::LENIENT).is_some() {
-            result = with_text(&value, |text| (self.call)(&text.replace(invisible_chars::REMOVABLE_CHARS, ""))).unwrap_or(result);
-        }
-        result.map(Value::from).map_err(|invalid| invalid.to_string().into())
+        Self::apply(self.call, &value, self.aborts_on_error, ctx)
     }
     fn type_def(&self, _: &TypeState) -> TypeDef {
         TypeDef::bytes().fallible()

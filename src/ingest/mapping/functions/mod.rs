@@ -13,6 +13,7 @@ mod filler;
 mod lookups;
 mod numbers;
 mod placeholder;
+pub(crate) mod remarks;
 
 use calls::{FunctionForm, HubFunction};
 use errors::Code;
@@ -200,6 +201,7 @@ static ALL: LazyLock<Vec<Box<dyn Function>>> = LazyLock::new(|| {
     let mut all: Vec<Box<dyn Function>> =
         vrl::stdlib::all().into_iter().filter(|function| !DISABLED_FUNCTIONS.contains(&function.identifier())).collect();
     all.extend(hub_functions().map(|function| Box::new(function) as Box<dyn Function>));
+    all.extend(remarks::RemarkFunction::ALL.map(|function| Box::new(function) as Box<dyn Function>));
     all
 });
 
@@ -218,6 +220,7 @@ pub(super) fn is_disabled(function: &str) -> bool {
 pub(super) fn code_of(function: &str) -> Option<Code> {
     match function {
         "code" => Some(codes::CODE_VALUE),
+        "id_number" => Some(resident_id::RESIDENT_ID),
         "division" | "township" => Some(division::DIVISION),
         name => UNARY.iter().find(|unary| unary.name == name).map(|unary| unary.code),
     }

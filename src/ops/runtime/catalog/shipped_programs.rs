@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use mapping::MapContext;
+use mapping::{MapContext, include};
 
 /// The code table names of each shipped adapter.
 static TABLES: LazyLock<BTreeMap<&str, Vec<String>>> = LazyLock::new(|| {
@@ -22,10 +22,14 @@ static TABLES: LazyLock<BTreeMap<&str, Vec<String>>> = LazyLock::new(|| {
 /// error appears at its first row.
 pub fn is_shipped(program: &str, context: &MapContext) -> bool {
     let folder = format!("adapters/{}/", context.system);
+    let scripts = || {
+        assets::FILES.iter().filter_map(|(name, content)| Some((name.strip_prefix(&folder)?, std::str::from_utf8(content).ok()?)))
+    };
+    let read = |wanted: &str| scripts().find(|(name, _)| *name == wanted).map(|(_, text)| text.to_owned());
     let is_identical =
-        |(name, content): &(&str, &[u8])| name.starts_with(&folder) && name.ends_with(".vrl") && *content == program.as_bytes();
+        |(name, text): (&str, &str)| name.ends_with(".vrl") && include::expand_with(text, read).is_ok_and(|text| text == program);
     let has_all = |tables: &Vec<String>| tables.iter().all(|name| context.codes.contains_key(name));
-    assets::FILES.iter().any(is_identical) && TABLES.get(context.system.as_str()).is_some_and(has_all)
+    scripts().any(is_identical) && TABLES.get(context.system.as_str()).is_some_and(has_all)
 }
 
 #[cfg(test)]
@@ -64,7 +68,8 @@ mod tests {
         for spec in specs {
             let context = MapContext { system: spec.slug.to_string(), codes: spec.codes, ..MapContext::default() };
             for object in spec.objects {
-                assert!(is_shipped(&fs::read_to_string(&object.program).unwrap(), &context), "{}", object.program.display());
+                let text = include::expand(&fs::read_to_string(&object.program).unwrap(), &object.program).unwrap();
+                assert!(is_shipped(&text, &context), "{}", object.program.display());
             }
         }
     }

@@ -62,7 +62,9 @@ fn of_field(schema: &DatasetSchema, field: &Field) -> Option<Corruption> {
 
 fn of_function(name: &str) -> Option<Corruption> {
     match name {
-        "resident_id" | "resident_id_birth" | "resident_id_sex" | "resident_id_upgrade" => Some(Corruption::CheckDigit),
+        "id_number" | "resident_id" | "resident_id_birth" | "resident_id_sex" | "resident_id_upgrade" => {
+            Some(Corruption::CheckDigit)
+        }
         "cn_date" | "cn_time" | "unix" | "unix_ms" => Some(Corruption::Date),
         "division" => Some(Corruption::Division),
         "code" => Some(Corruption::Code),

@@ -72,8 +72,8 @@ pub struct Finding {
 impl Finding {
     /// Creates a lint finding at the byte range `span` of `file`, and adds the file name, line and column to `fault`.
     pub fn at(file: &LintFile, span: Range<usize>, fault: Fault) -> Self {
-        let (line, column) = files::text_file::line_column(&file.text, span.start);
-        let fault = fault.in_file(file.name.as_str()).at_row(line).at_column(column.to_string());
+        let (name, line, column) = mapping::include::locate(&file.text, &file.name, span.start);
+        let fault = fault.in_file(name).at_row(line).at_column(column.to_string());
         Self { fault, file: file.clone(), span: Some(span) }
     }
 

@@ -90,10 +90,11 @@ pub(super) fn run(dir: &Path, registry: &SchemaRegistry, run: &RunRequest) -> Re
         codes: spec.codes.clone(),
     };
     let name = object.program.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    let mapper = match Mapper::compile(&run.program, &name, &context) {
-        Ok(mapper) => mapper,
-        Err(faults) => return Ok(json!({ "rows": [], "faults": faults, "warnings": [] })),
-    };
+    let mapper =
+        match mapping::include::expand(&run.program, &object.program).and_then(|text| Mapper::compile(&text, &name, &context)) {
+            Ok(mapper) => mapper,
+            Err(faults) => return Ok(json!({ "rows": [], "faults": faults, "warnings": [] })),
+        };
     let (rows, bad) = match &run.text {
         Some(text) => {
             let bytes = if encoding_of(&spec, object) == "UTF-8" {
@@ -155,7 +156,7 @@ pub(super) fn save(dir: &Path, object: &str, program: &str) -> Result<String, Ve
         versions: object.versions.clone(),
         codes: spec.codes.clone(),
     };
-    Mapper::compile(program, &file.display().to_string(), &context)?;
+    Mapper::compile(&mapping::include::expand(program, file)?, &file.display().to_string(), &context)?;
     // A symlink could point outside the folder.
     let linked = fs::symlink_metadata(file).is_ok_and(|data| data.file_type().is_symlink());
     if linked || file.parent() != Some(dir) {

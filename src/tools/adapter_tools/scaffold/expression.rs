@@ -63,6 +63,6 @@ pub(super) fn has_date(column: &Column) -> String {
 pub(super) fn optional_mobile(name: &str, at: &str, comment: &str) -> String {
     format!(
         "if !blank({at}) {{  {comment}\n  number, err = mobile({at})\n  if err == null {{\n    record.{name} = number\n  }} else {{\n    \
-         quality = push(quality, {{ \"rule\": \"mobile-invalid\", \"level\": \"warn\", \"field\": \"{name}\" }})\n  }}\n}}\n"
+         warn(\"mobile-invalid\", \"{name}\")\n  }}\n}}\n"
     )
 }

@@ -18,7 +18,7 @@ use model::{
 };
 
 /// The statement that flags a row with an unknown division.
-const UNKNOWN: &str = r#"quality = push(quality, { "rule": "division-unknown", "level": "warn", "field": "division" })"#;
+const UNKNOWN: &str = r#"warn("division-unknown", "division")"#;
 
 /// The inputs for generating a mapping script.
 pub(super) struct ScriptDraft<'a> {
@@ -59,11 +59,8 @@ impl<'a> ScriptDraft<'a> {
     }
 
     pub(super) fn text(&self) -> String {
-        let mut text = format!(
-            "# A first draft of `{}` ({}), made from a sample: read every line.\nquality = []\n",
-            self.schema.id(),
-            self.schema.title
-        );
+        let mut text =
+            format!("# A first draft of `{}` ({}), made from a sample: read every line.\n", self.schema.id(), self.schema.title);
         if self.key.len() > 1 {
             let blank: Vec<String> = self.key.iter().map(|index| format!("blank({})", path(&self.columns[*index]))).collect();
             let _ = writeln!(text, "if {} {{ abort \"a part of the key is missing\" }}", blank.join(" || "));
@@ -87,7 +84,7 @@ impl<'a> ScriptDraft<'a> {
         }
         let _ = write!(
             text,
-            "\n. = [{{\n  \"dataset\": \"{dataset}\", \"op\": {op}, \"key\": key, \"division\": division, \"occurred_at\": occurred_at,\n  \"record\": record, \"quality\": quality\n}}]\n"
+            "\n. = [{{\n  \"dataset\": \"{dataset}\", \"op\": {op}, \"key\": key, \"division\": division, \"occurred_at\": occurred_at,\n  \"record\": record\n}}]\n"
         );
         text
     }

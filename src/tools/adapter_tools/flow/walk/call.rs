@@ -9,7 +9,7 @@ use crate::flow::{ANY, FieldPath, NameSpan, Shape};
 
 /// Functions whose result has the same inner structure as their argument.
 const PASS_THROUGH_FUNCTIONS: &[&str] =
-    &["array", "object", "compact", "unique", "flatten", "sort", "filter", "unnest", "del", "reverse"];
+    &["array", "object", "compact", "unique", "flatten", "sort", "filter", "unnest", "del", "reverse", "omit_nulls"];
 /// Functions that inspect a value without using its contents.
 const INSPECTING_FUNCTIONS: &[&str] =
     &["length", "is_null", "is_array", "is_object", "is_string", "exists", "is_nullish", "is_empty"];
