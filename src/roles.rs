@@ -38,6 +38,10 @@ use server::tls::ActiveCertificates;
 use settings::BusKind;
 use telemetry::{label, record};
 
+/// The system names that the hub uses for itself in events, reconciliation and the ledger.
+pub(crate) const RESERVED_SYSTEMS: [&str; 7] =
+    [model::event::BACKFILL, identity::stewardship::SYSTEM, community::SYSTEM, "console", "exchange", "settlement", "supervise"];
+
 /// The shutdown deadline for closing the database. The Helm chart allows 30 s, of which running batches may use 25 s.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(28);
 /// Extra time for closing the bus, because an unresponsive database may have used up the whole deadline.

@@ -3,7 +3,7 @@
 mod coverage;
 mod docs;
 mod lint;
-mod new;
+pub(super) mod new;
 mod reread;
 mod run;
 mod test;
@@ -66,7 +66,8 @@ enum Command {
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let dir = global.config()?.paths.adapters;
+    let config = global.config()?;
+    let dir = config.paths.adapters.clone();
     match args.command {
         Command::Load(args) => load::run(global, args).await,
         Command::Reread(args) => reread::run(global, &dir, args).await,
@@ -83,11 +84,11 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         }
         Command::List(format) => list(&dir, format),
         Command::Run(args) => run::run(global, &dir, args).await,
-        Command::New(args) => new::new(global, &assets::writable_adapters(dir)?, &args).await,
+        Command::New(args) => new::new(global, &config, &args).await,
         Command::Infer(args) => new::infer(&dir, &args),
         Command::Coverage(args) => coverage::coverage(&dir, &args),
         Command::Docs(args) => docs::docs(global, &args),
-        Command::Play(args) => docs::play(global, &assets::writable_adapters(dir)?, &args).await,
+        Command::Play(args) => docs::play(global, &assets::editable_adapters(&config, &args.system)?, &args).await,
         Command::Lint(args) => lint::run(global, &dir, args).await,
         Command::Test(args) => test::run(global, &dir, &args),
     }

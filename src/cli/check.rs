@@ -14,20 +14,15 @@ use errors::Fault;
 use model::{
     agreements::partner::{Partner, Transport},
     clock,
-    event::BACKFILL,
 };
 use runtime::{HubDefinitions, SecretsPolicy};
 use settings::keys::Keys;
 use supervision::rule;
 
-/// The system names that the hub uses for itself in events, reconciliation and the ledger.
-const RESERVED_SYSTEMS: [&str; 7] =
-    [BACKFILL, identity::stewardship::SYSTEM, community::SYSTEM, "console", "exchange", "settlement", "supervise"];
-
 /// Returns a warning if the adapter name `slug` is one that the hub uses for its own records, such as `console` or
 /// `settlement`. It is not an error, because an adapter that has already delivered records cannot simply be renamed.
 pub(super) fn reserved_name_warning(slug: &str) -> Option<String> {
-    RESERVED_SYSTEMS.contains(&slug).then(|| {
+    crate::roles::RESERVED_SYSTEMS.contains(&slug).then(|| {
         format!(
             "`{slug}` is also the name of a part of the hub, whose records could not be distinguished from this adapter's: \
              rename the adapter before its first run"

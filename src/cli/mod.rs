@@ -197,7 +197,7 @@ async fn dispatch(cli: Cli) -> anyhow::Result<ExitCode> {
         Command::Init(args) => init::run(&args),
         Command::Check(format) => check::run(&global, format).await,
         Command::Adapter(args) => adapter::run(&global, args).await,
-        Command::Schema(args) => schema::run(&global, args),
+        Command::Schema(args) => schema::run(&global, args).await,
         Command::Partner(args) => partner::run(&global, args).await,
         Command::Verify(args) => verify::run(&global, args).await,
         Command::Trace(args) => trace::run(&global, args).await,

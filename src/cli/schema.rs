@@ -1,4 +1,4 @@
-//! `civilhub schema list|validate|diff`
+//! `civilhub schema new|list|validate|diff`
 
 use std::{
     path::{Path, PathBuf},
@@ -8,8 +8,9 @@ use std::{
 
 use serde_json::{Value, json};
 
-use super::{Global, input, output};
+use super::{Global, adapter::new::SampleArgs, input, output};
 use adapter::{sample::INPUT_UNREADABLE, spec};
+use adapter_tools::scaffold;
 use errors::{Code, Fault, Faults};
 use files::json::{self, Limits};
 use model::schema::{self, SchemaRegistry};
@@ -27,6 +28,16 @@ pub(super) struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
+    /// Draft a new dataset from a sample file or a table.
+    New {
+        /// Name of the dataset, such as night-stay.
+        dataset: String,
+        /// Chinese name of the dataset.
+        #[arg(long)]
+        name: Option<String>,
+        #[command(flatten)]
+        sample: SampleArgs,
+    },
     /// List all datasets with their version, fields and person references.
     List(output::Format),
     /// Validate NDJSON records against a schema. Prints each error as a JSON line on standard error.
@@ -45,12 +56,31 @@ enum Command {
     },
 }
 
-pub(super) fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
+pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     match args.command {
+        Command::New { dataset, name, sample } => Box::pin(new(global, &dataset, name.as_deref(), &sample)).await,
         Command::Diff { old, new, format } => diff(global, &old, &new, format),
         Command::List(format) => list(&registry(global)?, format),
         Command::Validate { schema, input } => validate(&registry(global)?, &schema, &input),
     }
+}
+
+async fn new(global: &Global, dataset: &str, name: Option<&str>, sample: &SampleArgs) -> anyhow::Result<ExitCode> {
+    let config = global.config()?;
+    scaffold::new_folder(&config.paths.schemas, dataset)?;
+    let live = sample.fetch(&config, dataset).await?;
+    let request = scaffold::ScaffoldRequest { name, ..sample.request(dataset, live.as_ref()) };
+    let folder = assets::overlay::writable(&config, &config.paths.schemas, "schemas")?;
+    let (file, fields) = scaffold::schema::make(&folder, &registry(global)?, &request).map_err(Faults)?;
+    let cells = fields.iter().map(|(name, field)| {
+        [name.clone(), field["x-name"].as_str().unwrap_or_default().to_owned(), field["x-sensitivity"].to_string()]
+    });
+    output::say!("{}\n{}", file.display(), output::table(["field", "name", "sensitivity"], cells));
+    output::say!("to do: review the field names and sensitivities, and list the mandatory fields in `required`");
+    output::say!(
+        "next: `civilhub adapter new <system> --dataset {dataset} --from …` and `civilhub partner agreement {dataset} …`"
+    );
+    Ok(ExitCode::SUCCESS)
 }
 
 fn registry(global: &Global) -> anyhow::Result<SchemaRegistry> {

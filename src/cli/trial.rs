@@ -69,7 +69,7 @@ fn choose_files(config: &mut Config, machine: &Path) -> Result<(), Fault> {
     if is_same(&config.paths.partners, &machine.join("partners")) {
         config.paths.partners = assets::examples()?;
     }
-    if is_same(&config.paths.adapters, &machine.join("adapters")) {
+    if is_same(config.paths.own(&config.paths.adapters), &machine.join("adapters")) {
         config.paths.adapters = assets::embedded_adapters()?;
     }
     assets::with_examples(config)

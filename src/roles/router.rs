@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::RunningHub;
+use super::{RESERVED_SYSTEMS, RunningHub};
 use api::batch_intake;
 use bus::PRIORITY;
 use dead_letters::{broker_dlq, replay};
@@ -45,7 +45,7 @@ impl RunningHub {
             Arc::new(Router { store: hub.store.high_priority(), ..hub.router() }).run(PRIORITY, cancel)
         });
         if self.hub.config.bus.kind == BusKind::Rabbitmq {
-            self.spawn_job("intake", |hub, cancel| bus::intake::run(Arc::clone(&hub.bus), cancel));
+            self.spawn_job("intake", |hub, cancel| bus::intake::run(Arc::clone(&hub.bus), publishers(&hub.config), cancel));
         }
         self.runs_replays = true;
         self.spawn_job("replay", |hub, cancel| replay::run(hub.outbox(), hub.store.clone(), hub.keys.clone(), cancel));
@@ -74,4 +74,13 @@ impl RunningHub {
             broker_dlq::run(Arc::clone(&hub.bus), hub.store.clone(), hub.keys.clone(), cancel)
         });
     }
+}
+
+/// Returns the bindings of direct publishers. The hub's own systems are its services and the adapters that it runs.
+fn publishers(config: &settings::Config) -> bus::publishers::Publishers {
+    let folders = std::fs::read_dir(&config.paths.adapters).into_iter().flatten().flatten();
+    let adapters = folders.filter_map(|folder| folder.file_name().into_string().ok());
+    let running = adapters.filter(|system| config.hub.systems.is_empty() || config.hub.systems.contains(system));
+    let own_systems = running.chain(RESERVED_SYSTEMS.iter().map(|system| (*system).to_owned())).collect();
+    bus::publishers::Publishers { bindings: config.bus.publishers.clone(), own_systems }
 }

@@ -42,6 +42,7 @@ mod operability;
 mod operations;
 mod ordinary_inputs;
 mod outbox;
+mod own_dataset;
 mod partner_api;
 mod pipeline;
 mod privacy;

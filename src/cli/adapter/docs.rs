@@ -37,7 +37,7 @@ pub(super) fn docs(global: &Global, args: &DocsArgs) -> anyhow::Result<ExitCode>
 
 #[derive(clap::Args)]
 pub(super) struct PlayArgs {
-    system: String,
+    pub system: String,
     /// Port to listen on at 127.0.0.1. Use 0 for any free port.
     #[arg(long, default_value_t = 0)]
     port: u16,

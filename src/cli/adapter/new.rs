@@ -11,12 +11,12 @@ use super::{find, lint::registry, select_object};
 use crate::cli::{Global, output};
 use adapter_tools::{infer, scaffold};
 use errors::{Fault, Faults};
+use settings::Config;
 use sources::live;
 
+/// The options that name a sample.
 #[derive(clap::Args)]
-pub(super) struct NewArgs {
-    /// Slug of the system, used as the name of the new folder.
-    slug: String,
+pub(in crate::cli) struct SampleArgs {
     /// A sample file, or the URL of the system's database or JSON API: `postgres://…`, `odbc:…`, `https://…`. The source is
     /// inspected, never copied. `${NAME}` is replaced with the value of that variable.
     #[arg(long, value_name = "FILE|ADDRESS")]
@@ -33,12 +33,43 @@ pub(super) struct NewArgs {
     /// HTTP header for the token. Default: `authorization`.
     #[arg(long, value_name = "HEADER", requires = "token")]
     token_header: Option<String>,
-    /// Dataset to map to. Default: the best match.
-    #[arg(long)]
-    dataset: Option<String>,
     /// Column layout of a fixed-width file: NAME:BYTES,NAME:BYTES
     #[arg(long, value_name = "LAYOUT")]
     fixed: Option<String>,
+}
+
+impl SampleArgs {
+    /// Samples the live source, or returns `None` if the sample is a file.
+    pub async fn fetch(&self, config: &Config, slug: &str) -> anyhow::Result<Option<live::SourceSample>> {
+        if !live::is_source_url(&self.from) {
+            return Ok(None);
+        }
+        let request = live::SampleRequest {
+            slug,
+            url: &self.from,
+            dialect: self.dialect.as_deref(),
+            tables: &self.table,
+            token: self.token.as_deref(),
+            token_header: self.token_header.as_deref(),
+        };
+        Ok(Some(live::sample_source(&request, &config.env).await.map_err(Faults)?))
+    }
+
+    pub fn request<'a>(&'a self, slug: &'a str, live: Option<&'a live::SourceSample>) -> scaffold::ScaffoldRequest<'a> {
+        let from = live.map_or_else(|| scaffold::From::File(Path::new(&self.from)), scaffold::From::Live);
+        scaffold::ScaffoldRequest { slug, from, name: None, owner: None, dataset: None, fixed: self.fixed.as_deref() }
+    }
+}
+
+#[derive(clap::Args)]
+pub(super) struct NewArgs {
+    /// Slug of the system, used as the name of the new folder.
+    slug: String,
+    #[command(flatten)]
+    sample: SampleArgs,
+    /// Dataset to map to. Default: the best match.
+    #[arg(long)]
+    dataset: Option<String>,
     /// Chinese name of the system.
     #[arg(long)]
     name: Option<String>,
@@ -49,17 +80,20 @@ pub(super) struct NewArgs {
     format: output::Format,
 }
 
-pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::Result<ExitCode> {
-    let sample = if live::is_source_url(&args.from) { Some(inspect_live_source(global, args).await?) } else { None };
+pub(super) async fn new(global: &Global, config: &Config, args: &NewArgs) -> anyhow::Result<ExitCode> {
+    let folder = assets::overlay::writable(config, &config.paths.adapters, "adapters")?;
+    if !folder.join(&args.slug).exists() {
+        // A draft must not silently replace a built-in adapter.
+        scaffold::new_folder(&config.paths.adapters, &args.slug)?;
+    }
+    let sample = args.sample.fetch(config, &args.slug).await?;
     let request = scaffold::ScaffoldRequest {
-        slug: &args.slug,
-        from: sample.as_ref().map_or_else(|| scaffold::From::File(Path::new(&args.from)), scaffold::From::Live),
         name: args.name.as_deref(),
         owner: args.owner.as_deref(),
         dataset: args.dataset.as_deref(),
-        fixed: args.fixed.as_deref(),
+        ..args.sample.request(&args.slug, sample.as_ref())
     };
-    let generated = scaffold::make(dir, &registry(global)?, &request).map_err(Faults)?;
+    let generated = scaffold::make(&folder, &registry(global)?, &request).map_err(Faults)?;
     if let Some(warning) = crate::cli::check::reserved_name_warning(&args.slug) {
         output::print_stderr(format_args!("warning: {warning}"));
     }
@@ -110,18 +144,6 @@ pub(super) async fn new(global: &Global, dir: &Path, args: &NewArgs) -> anyhow::
          `civilhub adapter test {slug}`"
     );
     Ok(ExitCode::SUCCESS)
-}
-
-async fn inspect_live_source(global: &Global, args: &NewArgs) -> anyhow::Result<live::SourceSample> {
-    let request = live::SampleRequest {
-        slug: &args.slug,
-        url: &args.from,
-        dialect: args.dialect.as_deref(),
-        tables: &args.table,
-        token: args.token.as_deref(),
-        token_header: args.token_header.as_deref(),
-    };
-    Ok(live::sample_source(&request, &global.config()?.env).await.map_err(Faults)?)
 }
 
 fn object_json(object: &scaffold::Object) -> Value {

@@ -1,6 +1,7 @@
 //! `civilhub partner …`: commands for managing partners, their agreements, keys and deliveries.
 
 mod access;
+mod agreement;
 mod backfill;
 mod call;
 mod conformance;
@@ -75,6 +76,8 @@ enum Command {
     Rekey(rekey::Args),
     /// Show the URL in `dataschema` of a partner's events, or move the partner to the hub's current URL.
     Dataschema(dataschema::Args),
+    /// Print a draft agreement on a dataset, to append to a partner file.
+    Agreement(agreement::Args),
     /// Print the SQL that creates the tables of a partner with the transport `sql`.
     Ddl(ddl::Args),
     /// Start a sandbox hub with fictional citizens, simulated banks, and outcomes forced by ID number.
@@ -112,6 +115,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         Command::Backfill(args) => backfill::run(global, args).await,
         Command::Rekey(args) => rekey::run(global, args).await,
         Command::Dataschema(args) => Box::pin(dataschema::run(global, args)).await,
+        Command::Agreement(args) => agreement::run(global, &args),
         Command::Ddl(args) => ddl::run(global, &args),
         Command::Sandbox(args) => sandbox::run(global, args).await,
         Command::Conformance(args) => conformance::run(global, args).await,

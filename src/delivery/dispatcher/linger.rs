@@ -78,7 +78,7 @@ mod tests {
             if max < SIZE {
                 tokio::time::sleep(wait).await;
             }
-            let message = Received { tag: Tag(0), id: String::new(), body: Vec::new().into(), redelivered: false };
+            let message = Received { tag: Tag(0), id: String::new(), body: Vec::new().into(), redelivered: false, user: None };
             Ok(vec![message; if max < SIZE { self.1.min(max) } else { self.0 }])
         }
 

@@ -1,5 +1,7 @@
 //! The rows and settings sampled from one table or endpoint of a live source.
 
+use std::collections::BTreeMap;
+
 use serde_json::Value;
 
 /// A sample of one table or one API response.
@@ -12,6 +14,8 @@ pub struct ObjectSample {
     pub key: Vec<String>,
     /// A column that the database itself increments on every change of a row.
     pub version: Option<String>,
+    /// The comments of a table's columns, by column name.
+    pub comments: BTreeMap<String, String>,
     pub rows: SampleRows,
 }
 

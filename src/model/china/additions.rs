@@ -1,4 +1,4 @@
-//! Loads administrative divisions and banks that the operator adds in CSV files, so that their records need not wait for a
+//! Loads administrative divisions, banks and code lists that the operator adds in CSV files, so that their records need not wait for a
 //! new release.
 //!
 //! The files can only add entries. Built-in entries never change, because stored records refer to them.
@@ -36,6 +36,31 @@ pub fn load(folder: &Path) -> Result<(), Vec<Fault>> {
         }
     }
     if faults.is_empty() { Ok(()) } else { Err(faults) }
+}
+
+/// Loads the user's code lists, which are the CSV files in `folder` that differ from the built-in ones. Call it before [`load`].
+///
+/// # Errors
+/// A file is unreadable or has invalid rows.
+pub fn load_code_lists(folder: &Path) -> Result<(), Vec<Fault>> {
+    let (mut lists, mut faults) = (None, Vec::new());
+    for path in std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
+        let name = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".csv")).unwrap_or_default();
+        if name.is_empty()
+            || name.starts_with(['.', '~'])
+            || codes::is_built_in_file(name, &std::fs::read(&path).unwrap_or_default())
+        {
+            continue;
+        }
+        let lists = lists.get_or_insert_with(|| codes::CodeLists::embedded().clone());
+        let errors = read(&path).and_then(|rows| lists.extend(name, rows)).err().unwrap_or_default();
+        faults.extend(errors.into_iter().take(MAX_REPORTED_ERRORS).map(|fault| fault.in_file(path.display().to_string())));
+    }
+    if !faults.is_empty() {
+        return Err(faults);
+    }
+    lists.into_iter().for_each(codes::CodeLists::install);
+    Ok(())
 }
 
 fn read(path: &Path) -> Result<Vec<AddedRow>, Vec<Fault>> {

@@ -136,13 +136,44 @@ pub struct CodeLists {
 }
 
 static EMBEDDED: LazyLock<CodeLists> = LazyLock::new(embedded);
-/// The embedded lists plus the banks that the operator added.
+/// The embedded lists plus the user's own.
+static WITH_OWN: OnceLock<CodeLists> = OnceLock::new();
+/// Those lists plus the banks that the operator added.
 static WITH_BANKS: OnceLock<CodeLists> = OnceLock::new();
 
 impl CodeLists {
-    /// Returns the built-in code lists, including the banks that the operator added.
+    /// Returns the built-in code lists, including the lists, codes and banks that the operator added.
     pub fn embedded() -> &'static Self {
-        WITH_BANKS.get().unwrap_or_else(|| LazyLock::force(&EMBEDDED))
+        WITH_BANKS.get().or_else(|| WITH_OWN.get()).unwrap_or_else(|| LazyLock::force(&EMBEDDED))
+    }
+
+    /// Adds the rows with new codes to the list `name`, which is created if it does not exist. Known codes keep their meaning.
+    pub(super) fn extend(&mut self, name: &str, rows: Vec<AddedRow>) -> Result<(), Vec<Fault>> {
+        let mut list = self.get(name).map_or_else(|| CodeList::new(name, Vec::new()), |list| CodeList::clone(list));
+        let mut faults = Vec::new();
+        for row in rows {
+            match list.find(&row.code) {
+                Some(known) if known.code == row.code && known.zh == row.name => {}
+                Some(_) => faults.push(row.row_error("the code already has another meaning", "a new code")),
+                None => {
+                    let position = list.entries.len();
+                    for text in [row.code.clone(), key(&row.code), row.name.clone(), key(&row.name)] {
+                        list.index.entry(text).or_insert(position);
+                    }
+                    list.entries.push(Entry { code: row.code, zh: row.name, ..Entry::default() });
+                }
+            }
+        }
+        let list = Arc::new(list);
+        // A list may also have a short name.
+        self.lists.values_mut().filter(|other| other.name == list.name).for_each(|other| *other = Arc::clone(&list));
+        self.lists.insert(name.to_owned(), list);
+        if faults.is_empty() { Ok(()) } else { Err(faults) }
+    }
+
+    /// Makes these the lists of this process. Only the first call has an effect.
+    pub(super) fn install(self) {
+        let _ = WITH_OWN.set(self);
     }
 
     /// Returns the code list with this name, if any.
@@ -162,10 +193,17 @@ pub fn has(list: &str, code: &str) -> Option<bool> {
     CodeLists::embedded().get(list).map(|list| list.find(code).is_some_and(|entry| entry.code == code))
 }
 
+/// Returns whether `<name>.csv` with this content is one of the shipped files. The aliases, and lists with other columns than
+/// `code` and `name_zh`, cannot be extended and always count as shipped.
+pub(super) fn is_built_in_file(name: &str, content: &[u8]) -> bool {
+    let is_fixed = |file: &str| !file.starts_with("code,") || file.as_bytes() == content;
+    name == "aliases" || FILES.iter().any(|(known, _, file)| *known == name && is_fixed(file))
+}
+
 /// Adds the rows of the operator's `added-banks.csv` to the bank code list, or none of them if any is invalid. A row with a
 /// known code adds an alias for that bank.
 pub(super) fn add_banks(lines: Vec<AddedRow>) -> Result<(), Vec<Fault>> {
-    let mut all = CodeLists::clone(&EMBEDDED);
+    let mut all = WITH_OWN.get().unwrap_or_else(|| LazyLock::force(&EMBEDDED)).clone();
     let mut banks = Arc::unwrap_or_clone(all.lists.remove("bank_codes").unwrap_or_default());
     let mut faults = Vec::new();
     for line in lines {

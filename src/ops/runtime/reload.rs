@@ -180,7 +180,7 @@ fn of_adapters(snapshot: &FileSnapshot, config: &Config) -> FileSnapshot {
 fn snapshot_files(config: &Config) -> FileSnapshot {
     let paths = &config.paths;
     let mut snapshot = FileSnapshot::new();
-    let of_adapters = entries(&paths.adapters).into_iter().flat_map(|folder| entries(&folder));
+    let of_adapters = entries(paths.own(&paths.adapters)).into_iter().flat_map(|folder| entries(&folder));
     let is_watched = |file: &PathBuf| file.extension().is_some_and(|end| end == "toml" || end == "vrl") && file.is_file();
     // Include everything that loading treats as a partner file, even a dangling symlink, because removing it ends its
     // partner.

@@ -1,10 +1,12 @@
 //! The default files embedded in the binary: adapters, schemas, example partners, policies, rules and workdays.
 //!
-//! They are only a fallback. An existing folder replaces the whole embedded set, so that a file someone deleted stays
-//! deleted.
+//! An existing folder replaces the whole embedded set, so that a file someone deleted stays deleted, unless it is an
+//! [`overlay`].
 //!
 //! All code that uses these files reads a folder. So they are extracted to a private temporary folder, once per version of
 //! the set.
+
+pub mod overlay;
 
 use std::{
     fs::{self, DirBuilder},
@@ -28,7 +30,7 @@ const DIGEST: &str = include!(concat!(env!("OUT_DIR"), "/digest.rs"));
 const EMPTY_PARTNERS: &str = "config/nobody";
 
 /// Points the adapters, schemas and partners paths to the copies embedded in the binary, where the path is the default and its
-/// folder does not exist. Missing partners default to an empty folder.
+/// folder does not exist. Missing partners default to an empty folder. Overlays are merged with the embedded files.
 ///
 /// # Errors
 /// The embedded files could not be extracted.
@@ -48,7 +50,7 @@ pub fn use_embedded_defaults(config: &mut Config) -> Result<(), Fault> {
             *path = root.join(embedded);
         }
     }
-    Ok(())
+    overlay::apply(config)
 }
 
 /// Returns whether the partners folder is the empty fallback for a missing one.
@@ -83,28 +85,21 @@ pub fn embedded_adapters() -> Result<PathBuf, Fault> {
     Ok(extract_to_temp()?.join("adapters"))
 }
 
-/// Returns the adapters folder for a command that writes to it.
-///
-/// If `dir` is the embedded one, all embedded adapters are copied to `adapters` in the working directory and that path is
-/// returned. All are needed, because an existing folder replaces the whole set.
+/// Returns the adapters folder in which a command may change the adapter `system`. A built-in adapter is first copied into the
+/// user's overlay.
 ///
 /// # Errors
-/// The embedded files could not be extracted.
-pub fn writable_adapters(dir: PathBuf) -> Result<PathBuf, Fault> {
-    let (embedded, local) = (extract_to_temp()?, Path::new("adapters"));
-    if !dir.starts_with(&embedded) {
-        return Ok(dir);
+/// The files could not be written.
+pub fn editable_adapters(config: &Config, system: &str) -> Result<PathBuf, Fault> {
+    let (folder, prefix) = (overlay::writable(config, &config.paths.adapters, "adapters")?, format!("adapters/{system}/"));
+    let copy = folder.join(system);
+    if !copy.exists() && config.paths.adapters.join(system).exists() {
+        let mut files = FILES.iter().filter_map(|(name, content)| Some((name.strip_prefix(&prefix)?, content)));
+        let written =
+            fs::create_dir(&copy).and_then(|()| files.try_for_each(|(name, content)| fs::write(copy.join(name), content)));
+        written.map_err(|error| Fault::new(EXTRACT_FAILED, format!("cannot copy the built-in adapter: {error}")))?;
     }
-    let write = |(name, content): &(&str, &[u8])| {
-        let file = Path::new(name);
-        file.parent().map_or(Ok(()), fs::create_dir_all)?;
-        fs::write(file, content)
-    };
-    let done: io::Result<()> = FILES.iter().filter(|(name, _)| name.starts_with("adapters/")).try_for_each(write);
-    let unwritable =
-        |error: io::Error| Fault::new(EXTRACT_FAILED, format!("cannot write the built-in adapters: {error}")).in_file("adapters");
-    done.map_err(unwritable)?;
-    Ok(local.to_owned())
+    Ok(folder)
 }
 
 /// Extracts the embedded files again if the configuration uses them and they are missing. A hub runs for months, and many
@@ -116,7 +111,8 @@ pub fn extract_if_missing(config: &Config) -> Result<(), Fault> {
     let (paths, name) = (&config.paths, name());
     let mut folders = [&paths.adapters, &paths.schemas, &paths.partners].into_iter().flat_map(|path| path.ancestors());
     let below = folders.find(|folder| folder.ends_with(&name)).and_then(Path::parent);
-    below.map_or(Ok(()), |below| extract_below(below).map(drop))
+    below.map_or(Ok(()), |below| extract_below(below).map(drop))?;
+    overlay::refresh(config)
 }
 
 /// Returns the name of the temporary folder that the embedded default files are extracted to. It is unique per Unix user and

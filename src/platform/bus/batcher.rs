@@ -81,7 +81,13 @@ mod tests {
                 return Ok(Vec::new());
             }
             self.0 += 1;
-            Ok(vec![Received { tag: Tag(self.0), id: self.0.to_string(), body: Vec::new().into(), redelivered: false }])
+            Ok(vec![Received {
+                tag: Tag(self.0),
+                id: self.0.to_string(),
+                body: Vec::new().into(),
+                redelivered: false,
+                user: None,
+            }])
         }
 
         async fn settle(&mut self, _: &[(Tag, Settle)]) -> Result<(), Error> {

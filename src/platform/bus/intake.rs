@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     Bus, Consumer, Error, Message, Queue, Received, Route, Settle,
     batcher::Batcher,
+    publishers::Publishers,
     send::{self, Ordered, PublishOutcome, Rounds},
 };
 use model::event::{
@@ -27,10 +28,10 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Moves records from `records.intake`, the queue that external publishers feed, to their partitions until cancelled. Retries
 /// after an error. Several processes may run this, because the queue has a single active consumer.
-pub fn run(bus: Arc<dyn Bus>, cancel: CancellationToken) -> BoxFuture<'static, ()> {
+pub fn run(bus: Arc<dyn Bus>, publishers: Publishers, cancel: CancellationToken) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         while !cancel.is_cancelled() {
-            if let Err(error) = session(bus.as_ref(), &cancel).await {
+            if let Err(error) = session(bus.as_ref(), &publishers, &cancel).await {
                 tracing::debug!(%error, "cannot forward the intake queue, will retry");
                 model::clock::pause(RETRY_DELAY, &cancel).await;
             }
@@ -38,11 +39,12 @@ pub fn run(bus: Arc<dyn Bus>, cancel: CancellationToken) -> BoxFuture<'static, (
     })
 }
 
-async fn session(bus: &dyn Bus, cancel: &CancellationToken) -> Result<(), Error> {
+async fn session(bus: &dyn Bus, publishers: &Publishers, cancel: &CancellationToken) -> Result<(), Error> {
     let Some(consumer) = cancel.run_until_cancelled(bus.consume(&Queue::Intake, PREFETCH)).await else { return Ok(()) };
     let mut consumer = consumer?;
     while !cancel.is_cancelled() {
         let batch = BATCH.next(consumer.as_mut(), cancel).await?;
+        let batch: Vec<Received> = batch.into_iter().map(|received| publishers.check(received)).collect();
         forward(bus, consumer.as_mut(), &batch, Route::of_record, cancel).await?;
     }
     Ok(())

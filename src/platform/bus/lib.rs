@@ -31,6 +31,7 @@ pub mod metered;
 pub mod pack;
 pub mod packing;
 mod partition;
+pub mod publishers;
 pub mod rabbit;
 pub mod send;
 
@@ -115,6 +116,8 @@ pub struct Received {
     pub body: Bytes,
     /// The message was delivered before and not acknowledged, because a consumer died or requeued it.
     pub redelivered: bool,
+    /// The AMQP `user-id` property. RabbitMQ accepts it only if it names the user who published the message.
+    pub user: Option<String>,
 }
 
 /// A consumer's verdict on a received message.

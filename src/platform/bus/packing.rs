@@ -23,7 +23,7 @@ pub const MAX_RECORDS: u16 = 64;
 /// The largest message with several records, in bytes before compression. A larger record travels alone.
 const MAX_BYTES: usize = 256 << 10;
 /// A message with several records has the id `pack:<records>:<random>`.
-const ID_PREFIX: &str = "pack:";
+pub(crate) const ID_PREFIX: &str = "pack:";
 /// The fewest messages that a consumer prefetches, unless it asks for even fewer records.
 const MIN_PREFETCH: u16 = 16;
 
@@ -161,11 +161,11 @@ struct UnpackingConsumer {
 }
 
 impl UnpackingConsumer {
-    fn unpack(&mut self, Received { tag, id, body, redelivered }: Received) {
+    fn unpack(&mut self, Received { tag, id, body, redelivered, .. }: Received) {
         let records = unpack(id, body);
         self.open.insert(Tag(self.next_tag), OpenMessage { tag, unsettled: records.len(), verdict: Settle::Ack });
         for (id, body) in records {
-            self.records.push(Received { tag: Tag(self.next_tag), id, body, redelivered });
+            self.records.push(Received { tag: Tag(self.next_tag), id, body, redelivered, user: None });
             self.next_tag += 1;
         }
     }

@@ -122,7 +122,7 @@ impl OutboxConsumer {
                 if row.done & (1 << index) == 0 {
                     let redelivered = row.id <= attempted_id || was_interrupted && self.crash_window > 0;
                     self.crash_window = self.crash_window.saturating_sub(1);
-                    self.buffer.push(Received { tag: Tag(self.next_tag), id, body, redelivered });
+                    self.buffer.push(Received { tag: Tag(self.next_tag), id, body, redelivered, user: None });
                 }
                 self.next_tag += 1;
             }

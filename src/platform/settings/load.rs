@@ -82,6 +82,7 @@ impl Config {
             faults.extend(ignored_tls::check("`bus.url`", &config.bus.url));
         }
         faults.extend(workday::load(&config.paths.workdays).err().into_iter().flatten());
+        faults.extend(additions::load_code_lists(&config.paths.codes).err().into_iter().flatten());
         faults.extend(additions::load(&config.paths.policies).err().into_iter().flatten());
         if faults.is_empty() { Ok(config) } else { Err(faults) }
     }
@@ -105,6 +106,7 @@ impl Config {
                 "a URL like https://hub.example.gov.cn, without user or path (the hub cannot be served under a path prefix)",
             ),
             (self.bus.partitions == 0, "bus.partitions", "1 or more"),
+            (self.bus.publishers.iter().any(|binding| !binding.contains(':')), "bus.publishers", "items like `<user>:<system>`"),
             (self.bus.prefetch == 0, "bus.prefetch", "1 or more"),
             (self.bus.confirm_timeout.is_zero(), "bus.confirm_timeout", "a duration above zero, such as 30s"),
             (self.bus.kind == BusKind::Rabbitmq && self.bus.url.is_empty(), "bus.url", "amqp://user:password@host:5672/vhost"),

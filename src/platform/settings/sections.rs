@@ -37,6 +37,8 @@ pub struct Bus {
     pub prefix: String,
     pub partitions: u16,
     pub prefetch: u16,
+    #[serde(deserialize_with = "names")]
+    pub publishers: Vec<String>,
     #[serde(deserialize_with = "duration")]
     pub confirm_timeout: Duration,
 }
@@ -93,10 +95,19 @@ pub struct Paths {
     pub policies: PathBuf,
     pub rules: PathBuf,
     pub workdays: PathBuf,
+    pub codes: PathBuf,
     pub inbox: PathBuf,
+    /// The user's folders that add to the built-in files, each after the merged folder that has replaced it above.
+    #[serde(skip)]
+    pub overlays: Vec<(PathBuf, PathBuf)>,
 }
 
 impl Paths {
+    /// Returns the user's own folder behind `folder`. It differs from `folder` only for an overlay.
+    pub fn own<'a>(&'a self, folder: &'a Path) -> &'a Path {
+        self.overlays.iter().find(|(merged, _)| merged == folder).map_or(folder, |(_, own)| own)
+    }
+
     /// Redirects `[paths]` settings to `folder`, for example `config/partners` to `<folder>/partners`. A setting changes only
     /// if it has its default value, that path is missing, and the replacement exists.
     ///
@@ -110,6 +121,7 @@ impl Paths {
             (&mut self.policies, "config/policies"),
             (&mut self.rules, "config/rules"),
             (&mut self.workdays, "config/workdays"),
+            (&mut self.codes, "config/codes"),
         ];
         for (path, default) in defaults {
             let fallback = folder.join(default.trim_start_matches("config/"));

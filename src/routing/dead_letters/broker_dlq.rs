@@ -122,7 +122,7 @@ mod tests {
     #[async_trait]
     impl Consumer for SingleMessageQueue {
         async fn next(&mut self, _: usize, _: Duration) -> Result<Vec<Received>, bus::Error> {
-            Ok(vec![Received { tag: Tag(1), id: "a".to_owned(), body: b"{}".as_slice().into(), redelivered: false }])
+            Ok(vec![Received { tag: Tag(1), id: "a".to_owned(), body: b"{}".as_slice().into(), redelivered: false, user: None }])
         }
 
         async fn settle(&mut self, verdicts: &[(Tag, Settle)]) -> Result<(), bus::Error> {

@@ -61,7 +61,7 @@ async fn child_that_does_not_start_blames_no_record() {
 }
 
 fn received(id: &str, redelivered: bool, body: &str) -> Received {
-    Received { tag: Tag(0), id: id.into(), body: Bytes::copy_from_slice(body.as_bytes()), redelivered }
+    Received { tag: Tag(0), id: id.into(), body: Bytes::copy_from_slice(body.as_bytes()), redelivered, user: None }
 }
 
 async fn store() -> (Store, tempfile::TempDir) {

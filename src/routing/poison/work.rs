@@ -142,7 +142,7 @@ mod tests {
     #[tokio::test]
     async fn no_part_is_handled_after_a_requeued_one() {
         use Settle::{Ack, Requeue};
-        let message = |n| Received { tag: Tag(n), id: format!("m{n}"), body: bytes::Bytes::new(), redelivered: true };
+        let message = |n| Received { tag: Tag(n), id: format!("m{n}"), body: bytes::Bytes::new(), redelivered: true, user: None };
         let batch: Vec<Received> = (0..5).map(message).collect();
         let cancel = CancellationToken::new();
         cancel.cancel();

@@ -153,7 +153,7 @@ async fn records_of_other_publishers_reach_the_partition_of_their_key_in_order()
         publisher.publish(version).await;
     }
     let cancel = CancellationToken::new();
-    let forwarder = tokio::spawn(intake::run(bus.clone(), cancel.clone()));
+    let forwarder = tokio::spawn(intake::run(bus.clone(), bus::publishers::Publishers::default(), cancel.clone()));
     let is_forwarded = async || {
         let mut ready = 0;
         for partition in 0..PARTITIONS {

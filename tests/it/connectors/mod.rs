@@ -3,6 +3,7 @@
 mod conformance;
 mod errors;
 mod gateway;
+mod publishers;
 pub mod receivers;
 mod sources;
 

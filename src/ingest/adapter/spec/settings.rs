@@ -36,6 +36,9 @@ impl AdapterSpec {
     }
 
     pub(super) fn read(dir: &Path, mode: CompileMode) -> Result<Self, Vec<Fault>> {
+        // In an overlay the folder is a link. Errors should name the user's own files.
+        let target = std::fs::read_link(dir).ok().filter(|target| target.is_absolute() && target.file_name() == dir.file_name());
+        let dir = target.as_deref().unwrap_or(dir);
         let file = dir.join("adapter.toml");
         let shown = file.display().to_string();
         let text = read_bounded(&file)?;

@@ -63,7 +63,14 @@ pub async fn sample_endpoint(url: &Url, shown: &str, header: Option<&str>, token
     options.extend(infer_success_options(&document));
     let name = shown.rsplit('/').find(|part| !part.is_empty() && !part.contains("${")).unwrap_or("rows");
     let name: String = name.chars().map(|c| if c.is_alphanumeric() || c == '_' { c } else { '-' }).collect();
-    Ok(ObjectSample { name, options, key: Vec::new(), version: None, rows: SampleRows::Document(body) })
+    Ok(ObjectSample {
+        name,
+        options,
+        key: Vec::new(),
+        version: None,
+        comments: std::collections::BTreeMap::new(),
+        rows: SampleRows::Document(body),
+    })
 }
 
 /// Infers the path, paging and `since` options from a URL's query parameters.

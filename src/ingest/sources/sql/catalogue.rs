@@ -131,6 +131,59 @@ pub fn key(dialect: Dialect) -> Option<CatalogQuery> {
     Some(CatalogQuery { sql, params })
 }
 
+/// Returns the query that lists a table's column comments as (column, comment), if the database has them.
+pub fn comments(dialect: Dialect) -> Option<CatalogQuery> {
+    let sql = match dialect {
+        Dialect::Postgres | Dialect::Kingbase => {
+            "SELECT CAST(a.attname AS TEXT), col_description(t.oid, a.attnum) FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace \
+             JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum > 0 WHERE lower(t.relname) = lower($1) \
+             AND n.nspname = COALESCE(CAST($2 AS TEXT), CAST(current_schema() AS TEXT))"
+        }
+        Dialect::MySql | Dialect::OldMySql => {
+            "SELECT CAST(column_name AS CHAR), CAST(column_comment AS CHAR) FROM information_schema.columns \
+             WHERE lower(table_name) = lower(?) AND table_schema = COALESCE(?, DATABASE())"
+        }
+        Dialect::Oracle | Dialect::Dameng => {
+            "SELECT column_name, comments FROM all_col_comments WHERE UPPER(table_name) = UPPER(TO_CHAR(?)) \
+             AND owner = COALESCE(UPPER(TO_CHAR(?)), SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA'))"
+        }
+        Dialect::Sqlite | Dialect::Mssql | Dialect::Generic => return None,
+    };
+    Some(CatalogQuery { sql, params: CatalogParams::TableSchema })
+}
+
+/// Returns the query that lists a table's foreign keys of one column as (column, parent table, parent column). SQLite leaves the
+/// parent column empty if it is the primary key.
+pub fn foreign_keys(dialect: Dialect) -> Option<CatalogQuery> {
+    let sql = match dialect {
+        Dialect::Sqlite => {
+            "SELECT min(k.\"from\"), min(k.\"table\"), min(k.\"to\") FROM sqlite_master m JOIN pragma_foreign_key_list(m.name) k \
+             WHERE m.type = 'table' AND lower(m.name) = lower($1) AND $2 IS NULL GROUP BY k.id HAVING count(*) = 1"
+        }
+        Dialect::Postgres | Dialect::Kingbase => {
+            "SELECT CAST(a.attname AS TEXT), CAST(p.relname AS TEXT), CAST(b.attname AS TEXT) FROM pg_constraint k \
+             JOIN pg_class t ON t.oid = k.conrelid JOIN pg_namespace n ON n.oid = t.relnamespace JOIN pg_class p ON p.oid = k.confrelid \
+             JOIN pg_attribute a ON a.attrelid = t.oid AND a.attnum = k.conkey[1] JOIN pg_attribute b ON b.attrelid = p.oid AND b.attnum = k.confkey[1] \
+             WHERE k.contype = 'f' AND cardinality(k.conkey) = 1 AND lower(t.relname) = lower($1) \
+             AND n.nspname = COALESCE(CAST($2 AS TEXT), CAST(current_schema() AS TEXT))"
+        }
+        Dialect::MySql | Dialect::OldMySql => {
+            "SELECT CAST(MIN(column_name) AS CHAR), CAST(MIN(referenced_table_name) AS CHAR), CAST(MIN(referenced_column_name) AS CHAR) \
+             FROM information_schema.key_column_usage WHERE referenced_table_name IS NOT NULL AND lower(table_name) = lower(?) \
+             AND table_schema = COALESCE(?, DATABASE()) GROUP BY constraint_name HAVING COUNT(*) = 1"
+        }
+        Dialect::Oracle | Dialect::Dameng => {
+            "SELECT MIN(k.column_name), MIN(p.table_name), MIN(p.column_name) FROM all_constraints c \
+             INNER JOIN all_cons_columns k ON k.owner = c.owner AND k.constraint_name = c.constraint_name \
+             INNER JOIN all_cons_columns p ON p.owner = c.r_owner AND p.constraint_name = c.r_constraint_name \
+             WHERE c.constraint_type = 'R' AND UPPER(c.table_name) = UPPER(TO_CHAR(?)) \
+             AND c.owner = COALESCE(UPPER(TO_CHAR(?)), SYS_CONTEXT('USERENV', 'CURRENT_SCHEMA')) GROUP BY c.constraint_name HAVING COUNT(*) = 1"
+        }
+        Dialect::Mssql | Dialect::Generic => return None,
+    };
+    Some(CatalogQuery { sql, params: CatalogParams::TableSchema })
+}
+
 /// Returns the statements that set up a session: China time zone, read-only mode, full float precision and a server-side
 /// timeout. `version` is the result of [`VERSION`] for MySQL.
 pub fn session(dialect: Dialect, version: &str) -> &'static [&'static str] {

@@ -1,6 +1,15 @@
-//! Samples database tables that have no adapter yet: their names, primary keys and some rows.
+//! Samples database tables that have no adapter yet: their names, keys, comments and some rows.
 
-use super::{Options, TABLE, catalogue, check_name, connection::Connection, query};
+use serde_json::Value;
+
+use super::{
+    Options, TABLE,
+    catalogue::{self, CatalogQuery},
+    check_name,
+    connection::Connection,
+    dialect::Dialect,
+    query,
+};
 use crate::{
     Error,
     object_sample::{ObjectSample, SampleRows},
@@ -27,6 +36,11 @@ pub async fn sample_tables(source: &toml::Table, wanted: &[String]) -> Result<Ve
         for name in wanted.iter().chain(&only) {
             samples.push(sample_table(&connection, name).await?);
         }
+        for (child, name) in wanted.iter().enumerate() {
+            for foreign_key in connection.describe(catalogue::foreign_keys, name).await? {
+                add_child(&mut samples, child, foreign_key);
+            }
+        }
         Ok(samples)
     };
     sample_all.await.map_err(|error: Error| vec![error.fault()])
@@ -48,14 +62,51 @@ async fn sample_table(connection: &Connection, name: &str) -> Result<ObjectSampl
         return Err(Error::Refused(fault.hint("create a view with a valid name")));
     }
     let table = connection.table(name).await?;
-    let key = connection.key(name).await?;
+    let key = connection.describe(catalogue::key, name).await?.into_iter().map(|[column]| column).collect();
+    let comments =
+        connection.describe(catalogue::comments, name).await?.into_iter().map(|[column, comment]| (column, comment)).collect();
     let result = connection.fetch(query::sample_rows(&table, ROWS), table.columns.len()).await?;
     let version = table.columns.iter().find(|column| table.has_row_versions(&column.name)).map(|column| column.name.clone());
     let names = table.columns.iter().map(|column| column.name.clone()).collect();
     let rows = table.rows(result.rows).into_iter().map(mapping::data::RowData::into_json).collect();
     let bare = name.rsplit('.').next().unwrap_or(name).to_owned();
     let options = toml::Table::from_iter([("table".to_owned(), name.into())]);
-    Ok(ObjectSample { name: bare, options, key, version, rows: SampleRows::Table(names, rows) })
+    Ok(ObjectSample { name: bare, options, key, version, comments, rows: SampleRows::Table(names, rows) })
+}
+
+/// Makes the table `samples[child]` a child of the sampled table that its foreign key refers to, and nests its rows there.
+fn add_child(samples: &mut [ObjectSample], child: usize, [column, parent_table, parent_column]: [String; 3]) {
+    let Some(parent) = samples.iter().position(|sample| sample.name.eq_ignore_ascii_case(&parent_table)) else { return };
+    let Ok([child, parent]) = samples.get_disjoint_mut([child, parent]) else { return };
+    let Some(parent_column) = Some(parent_column).filter(|name| !name.is_empty()).or_else(|| parent.key.first().cloned()) else {
+        return;
+    };
+    let (SampleRows::Table(_, child_rows), SampleRows::Table(_, rows)) = (&child.rows, &mut parent.rows) else { return };
+    if rows.iter().any(|row| row.get(&child.name).is_some()) {
+        return;
+    }
+    // A child's own children are not read with it.
+    let flat = |row: &Value| {
+        row.as_object()
+            .into_iter()
+            .flatten()
+            .filter(|(_, value)| !value.is_array())
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect::<Value>()
+    };
+    for row in rows {
+        row[&child.name] = child_rows.iter().filter(|child_row| child_row[&column] == row[&parent_column]).map(flat).collect();
+    }
+    let options = [
+        ("name", child.name.as_str()),
+        ("table", child.options["table"].as_str().unwrap_or_default()),
+        ("on", &column),
+        ("parent", &parent_column),
+    ];
+    let options: toml::Table = options.into_iter().map(|(name, value)| (name.to_owned(), value.into())).collect();
+    if let toml::Value::Array(children) = parent.options.entry("children").or_insert_with(|| toml::Value::Array(Vec::new())) {
+        children.push(options.into());
+    }
 }
 
 /// Catalog lookups for sampling. A primary key that the catalog does not give is later guessed from the rows.
@@ -67,12 +118,15 @@ impl Connection {
         Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect())
     }
 
-    /// Lists the primary key columns of a table. The list is empty if the catalog does not give them or may not be read.
-    async fn key(&self, name: &str) -> Result<Vec<String>, Error> {
-        let Some(catalogue) = catalogue::key(self.detect_dialect().await?) else { return Ok(Vec::new()) };
-        match self.query_catalog(&catalogue, name, 1).await {
-            Ok(rows) => Ok(rows.iter().filter_map(|row| row.get(0).map(str::to_owned)).collect()),
-            // Without permission to read the catalog, the key is simply unknown.
+    /// Runs a catalog query about the table `name`. The result is empty if the database has no such query or it may not be read.
+    async fn describe<const N: usize>(
+        &self,
+        query: fn(Dialect) -> Option<CatalogQuery>,
+        name: &str,
+    ) -> Result<Vec<[String; N]>, Error> {
+        let Some(query) = query(self.detect_dialect().await?) else { return Ok(Vec::new()) };
+        match self.query_catalog(&query, name, N).await {
+            Ok(rows) => Ok(rows.iter().map(|row| std::array::from_fn(|at| row.get(at).unwrap_or_default().to_owned())).collect()),
             Err(Error::Refused(_)) => Ok(Vec::new()),
             Err(error) => Err(error),
         }

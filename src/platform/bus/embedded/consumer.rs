@@ -59,7 +59,7 @@ impl EmbeddedConsumer {
         let mut state = self.queue.state();
         let received = messages.into_iter().map(|ReadMessage { sequence, run, message }| {
             let redelivered = state.lease(sequence, run, self.id);
-            Received { tag: Tag(sequence), id: message.id, body: message.body, redelivered }
+            Received { tag: Tag(sequence), id: message.id, body: message.body, redelivered, user: None }
         });
         Ok(received.collect())
     }

@@ -132,7 +132,8 @@ async fn read_ahead(
 
 fn received(delivery: Delivery) -> Received {
     let id = delivery.properties.message_id().as_ref().map(ToString::to_string).unwrap_or_default();
-    Received { tag: Tag(delivery.delivery_tag), id, body: delivery.data.into(), redelivered: delivery.redelivered }
+    let user = delivery.properties.user_id().as_ref().map(ToString::to_string);
+    Received { user, tag: Tag(delivery.delivery_tag), id, body: delivery.data.into(), redelivered: delivery.redelivered }
 }
 
 /// Plans the ack frames for the delivery tags in `acks`, given all `unsettled` tags in ascending order. Returns the highest tag

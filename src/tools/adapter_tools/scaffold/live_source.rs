@@ -64,7 +64,7 @@ pub(super) fn found(sample: &ObjectSample) -> Result<FoundRows, Vec<Fault>> {
         let fault = Fault::new(UNKNOWN_FORM, format!("`{}` has no rows to learn from", sample.name));
         return Err(vec![fault.hint("choose a table that has rows, or pass a file with --from")]);
     }
-    Ok(FoundRows { object: sample.name.clone(), form, rows, key: sample.key.clone() })
+    Ok(FoundRows { object: sample.name.clone(), form, rows, key: sample.key.clone(), comments: sample.comments.clone() })
 }
 
 /// Returns an error if a JSON API response has only a status envelope or an empty list and no rows, and otherwise `None`. The

@@ -2,6 +2,7 @@
 //! choices are marked.
 
 use std::{
+    collections::BTreeMap,
     fs,
     path::{Path as FilePath, PathBuf},
 };
@@ -27,6 +28,7 @@ mod live_source;
 mod program;
 mod propose;
 mod render;
+pub mod schema;
 mod synthetic;
 mod tables;
 #[cfg(test)]
@@ -94,6 +96,7 @@ struct FoundRows {
     rows: Vec<Value>,
     /// The key columns, if the source declares them.
     key: Vec<String>,
+    comments: BTreeMap<String, String>,
 }
 
 /// One table of the sample, with its proposed dataset and key.
@@ -115,14 +118,7 @@ struct SampleTable<'a> {
 pub fn make(adapters: &FilePath, registry: &SchemaRegistry, request: &ScaffoldRequest<'_>) -> Result<ScaffoldResult, Vec<Fault>> {
     let to_vec = |fault: Fault| vec![fault];
     let dir = new_folder(adapters, request.slug).map_err(to_vec)?;
-    let bytes = match request.from {
-        From::File(path) => read(path).map_err(to_vec)?,
-        From::Live(_) => Vec::new(),
-    };
-    let found = match request.from {
-        From::File(path) => in_file(request, path, &bytes)?,
-        From::Live(sample) => sample.objects.iter().map(live_source::found).collect::<Result<_, _>>()?,
-    };
+    let (found, bytes) = read_sample(request)?;
     let mut parts =
         found.into_iter().map(|found| part(registry, request, found)).collect::<Result<Vec<_>, _>>().map_err(to_vec)?;
     if let From::Live(sample) = request.from {
@@ -172,6 +168,17 @@ pub fn make(adapters: &FilePath, registry: &SchemaRegistry, request: &ScaffoldRe
     Ok(ScaffoldResult { dir, objects, no_sample })
 }
 
+/// Returns the tables of the sample, and its bytes if it is a file.
+fn read_sample(request: &ScaffoldRequest<'_>) -> Result<(Vec<FoundRows>, Vec<u8>), Vec<Fault>> {
+    match request.from {
+        From::File(path) => {
+            let bytes = read(path).map_err(|fault| vec![fault])?;
+            Ok((in_file(request, path, &bytes)?, bytes))
+        }
+        From::Live(sample) => Ok((sample.objects.iter().map(live_source::found).collect::<Result<_, _>>()?, Vec::new())),
+    }
+}
+
 fn write(dir: &FilePath, files: &[(String, Vec<u8>)]) -> Result<(), Fault> {
     let samples = dir.join("samples");
     fs::create_dir_all(&samples).map_err(|error| write_error(&samples, &error))?;
@@ -203,7 +210,11 @@ pub fn write_error(path: &FilePath, error: &std::io::Error) -> Fault {
     Fault::new(FILE, format!("the file cannot be written: {}", error.kind())).in_file(path.display().to_string())
 }
 
-fn new_folder(adapters: &FilePath, slug: &str) -> Result<PathBuf, Fault> {
+/// Returns the path of the folder `slug` in `adapters`.
+///
+/// # Errors
+/// The slug is invalid, or the folder exists.
+pub fn new_folder(adapters: &FilePath, slug: &str) -> Result<PathBuf, Fault> {
     let good = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     if slug.is_empty() || slug.starts_with('-') || !slug.bytes().all(good) {
         let fault = Fault::new(NOT_NEW, format!("`{slug}` is not a valid slug"));

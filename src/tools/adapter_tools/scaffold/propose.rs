@@ -253,8 +253,10 @@ fn by_month(field: &Field, column: &Column) -> i32 {
 /// Scores the similarity of a field's name and a column's heading: 6 if they are nearly equal, 4 if they are similar, and
 /// otherwise 0.
 fn name_similarity(field: &Field, column: &Column) -> i32 {
-    let heading = column.heading();
-    let column = heading.as_str();
+    [column.heading().as_str(), column.path.last()].map(|name| similarity_of(field, name)).into_iter().max().unwrap_or_default()
+}
+
+fn similarity_of(field: &Field, column: &str) -> i32 {
     if column.chars().any(text::is_ideograph) {
         return match () {
             () if column == field.name_zh => 6,

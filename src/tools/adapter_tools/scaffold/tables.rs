@@ -1,6 +1,6 @@
 //! Splits a sample into tables, each with its columns and a proposed dataset.
 
-use std::path::Path as FilePath;
+use std::{collections::BTreeMap, path::Path as FilePath};
 
 use super::{FoundRows, LEAK, SampleTable, ScaffoldRequest, column_subject, data_keys, program, propose};
 use crate::sniff::{self, columns};
@@ -45,7 +45,7 @@ pub(super) fn in_file(request: &ScaffoldRequest<'_>, path: &FilePath, bytes: &[u
                 form.note_merged(bytes, &rows);
                 let name = object_name(path);
                 let object = if all.is_empty() { name } else { format!("{name}{}", all.len() + 1) };
-                all.push(FoundRows { object, form, rows, key: Vec::new() });
+                all.push(FoundRows { object, form, rows, key: Vec::new(), comments: BTreeMap::new() });
             }
             Err(more) => faults.extend(more),
         }
@@ -58,7 +58,7 @@ pub(super) fn part<'a>(
     request: &ScaffoldRequest<'_>,
     found: FoundRows,
 ) -> Result<SampleTable<'a>, Fault> {
-    let FoundRows { object, mut form, mut rows, key } = found;
+    let FoundRows { object, mut form, mut rows, key, comments } = found;
     let is_json = form.format.ends_with("json");
     let is_keyed =
         data_keys::are_keyed(&rows) || ["items", "rows"].iter().filter_map(|name| form.option(name)).any(data_keys::is_personal);
@@ -69,6 +69,9 @@ pub(super) fn part<'a>(
     for column in &mut columns {
         column.in_myriads |= form.in_myriads;
         column.caption = form.captions.get(column.path.last()).cloned().unwrap_or_default();
+        if let Some(comment) = comments.get(&column.path.to_string()) {
+            column.set_comment(comment);
+        }
     }
     let is_all = emptied && columns.iter().all(|column| column.values.is_empty());
     let within = columns.iter().flat_map(|column| &column.path.parts).any(|name| data_keys::has_number(name));

@@ -245,7 +245,14 @@ fn dbf_memo_fields_are_read() {
 /// Scaffolds from a live source's rows, and returns the mapping script and the to-do notes.
 fn live_draft(source: &str, options: &str, key: &[&str], rows: SampleRows) -> (String, Vec<&'static str>) {
     let key = key.iter().map(ToString::to_string).collect();
-    let object = ObjectSample { name: "a".to_owned(), options: options.parse().unwrap(), key, version: None, rows };
+    let object = ObjectSample {
+        name: "a".to_owned(),
+        options: options.parse().unwrap(),
+        key,
+        version: None,
+        comments: std::collections::BTreeMap::new(),
+        rows,
+    };
     let sample = SourceSample { source: source.parse().unwrap(), variables: Vec::new(), objects: vec![object] };
     let dir = tempfile::tempdir().unwrap();
     let mut made = scaffold_in(dir.path(), From::Live(&sample), "person").unwrap();
@@ -282,7 +289,14 @@ fn since_is_kept_only_for_an_update_time_in_the_same_format() {
         let rows = serde_json::json!([{ "BH": "R1", "XM": "郭建军", "SFZH": NUMBERS[0], field: time }]);
         let options = format!("path = '/a'\nsince = 's'\nsince_like = '{like}'").parse().unwrap();
         let rows = SampleRows::Document(serde_json::to_vec(&rows).unwrap());
-        let object_sample = ObjectSample { name: "a".to_owned(), options, key: Vec::new(), version: None, rows };
+        let object_sample = ObjectSample {
+            name: "a".to_owned(),
+            options,
+            key: Vec::new(),
+            version: None,
+            comments: std::collections::BTreeMap::new(),
+            rows,
+        };
         let source = "kind = 'http_pull'\nbase = 'http://127.0.0.1'".parse().unwrap();
         let sample = SourceSample { source, variables: Vec::new(), objects: vec![object_sample] };
         let dir = tempfile::tempdir().unwrap();
@@ -314,6 +328,7 @@ fn warns_about_tables_whose_keys_may_collide() {
                 options: "table = 'a'".parse().unwrap(),
                 key: vec![column.to_owned()],
                 version: None,
+                comments: std::collections::BTreeMap::new(),
                 rows,
             }
         };
@@ -338,7 +353,14 @@ fn a_person_id_column_is_not_used_as_the_reference() {
 fn a_response_without_rows_gives_no_draft() {
     let error_for = |response: &str| {
         let rows = SampleRows::Document(response.as_bytes().to_vec());
-        let object = ObjectSample { name: "a".to_owned(), options: toml::Table::new(), key: Vec::new(), version: None, rows };
+        let object = ObjectSample {
+            name: "a".to_owned(),
+            options: toml::Table::new(),
+            key: Vec::new(),
+            version: None,
+            comments: std::collections::BTreeMap::new(),
+            rows,
+        };
         live_source::found(&object).err().map(|faults| faults[0].message.clone())
     };
     for (response, cause) in [

@@ -59,8 +59,9 @@ pub(super) const LISTS: [(Hint, &str); 5] =
 
 impl Column {
     /// Returns the column's name without the spaces and line breaks used to lay out Chinese in a cell, as in `姓 名`.
+    /// A Chinese database comment takes the place of the name.
     pub fn heading(&self) -> String {
-        let name = self.path.last();
+        let name = if self.label.is_empty() { self.path.last() } else { &self.label };
         if name.is_ascii() { name.to_owned() } else { name.replace(char::is_whitespace, "") }
     }
 
@@ -77,12 +78,12 @@ impl Column {
     /// Returns whether the column's name contains one of the keywords, or ends with one of the suffixes, of `hint_set`,
     /// ignoring case.
     pub fn hints(&self, hint_set: Hint) -> bool {
-        let name = self.heading().to_uppercase();
-        hint_set
-            .0
-            .iter()
-            .any(|hint| if hint.len() <= 2 { name == *hint || name.ends_with(&format!("_{hint}")) } else { name.contains(hint) })
-            || hint_set.1.iter().any(|hint| name.ends_with(hint))
+        [self.heading().to_uppercase(), self.path.last().to_uppercase()].iter().any(|name| {
+            let has = |hint: &&str| {
+                if hint.len() <= 2 { name == hint || name.ends_with(&format!("_{hint}")) } else { name.contains(hint) }
+            };
+            hint_set.0.iter().any(has) || hint_set.1.iter().any(|hint| name.ends_with(hint))
+        })
     }
 
     /// Returns `unix` if the column holds Unix timestamps in seconds, `unix_ms` for milliseconds, and otherwise `None`. The

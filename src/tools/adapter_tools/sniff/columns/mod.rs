@@ -41,6 +41,8 @@ pub struct Column {
     pub in_myriads: bool,
     /// The group caption above the name in a two-line header.
     pub caption: String,
+    /// The name that the database's comment gives the column, or empty.
+    pub label: String,
 }
 
 /// Returns every column of the JSON `rows`, including nested fields, with its values and inferred type, in order of first
@@ -51,6 +53,18 @@ pub fn of(rows: &[Value]) -> Vec<Column> {
         paths_of(row, &FieldPath::default(), &mut paths);
     }
     paths.into_iter().map(|path| column(path, rows)).collect()
+}
+
+impl Column {
+    /// Names the column after its database comment, such as `性别` for `性别：1男 2女`, and infers its type again.
+    pub fn set_comment(&mut self, comment: &str) {
+        self.label = comment.trim().chars().take_while(|c| c.is_alphabetic()).collect();
+        self.in_myriads |= comment.contains("万元");
+        if self.label.is_ascii() {
+            self.label.clear();
+        }
+        (self.kind, self.share) = infer_type(self);
+    }
 }
 
 fn paths_of(value: &Value, path: &FieldPath, found: &mut Vec<FieldPath>) {
@@ -86,7 +100,17 @@ fn column(path: FieldPath, rows: &[Value]) -> Column {
         all.iter().filter(|value| !text::is_blank(value)).cloned().partition(|value| value.starts_with(ZERO_DATE));
     let unique = !all.is_empty() && values.iter().collect::<BTreeSet<_>>().len() == all.len();
     let (zeros, caption) = (zeros.len(), String::new());
-    let mut column = Column { path, kind: ColumnType::Text, share: 100, values, zeros, unique, in_myriads: false, caption };
+    let mut column = Column {
+        path,
+        kind: ColumnType::Text,
+        share: 100,
+        values,
+        zeros,
+        unique,
+        in_myriads: false,
+        caption,
+        label: String::new(),
+    };
     column.in_myriads = column.hints(MYRIADS);
     (column.kind, column.share) = infer_type(&column);
     column
