@@ -21,16 +21,16 @@ pub(super) struct Change {
     pub delivery: DeliveryId,
     pub event: Arc<Event<RawRecord>>,
     pub layout: Arc<Layout>,
-    attributes: Attributes,
+    attributes: Arc<Attributes>,
     record: OnceLock<Value>,
 }
 
 impl Change {
-    pub fn new(delivery: &Delivery, attributes: &Attributes, layouts: &Layouts) -> Self {
+    pub fn new(delivery: &Delivery, attributes: &Arc<Attributes>, layouts: &Layouts) -> Self {
         let dataset =
             if delivery.event.dataschema == notify::SCHEMA { PERSON_KEY_CHANGES } else { delivery.event.dataset_name() };
         let (layout, event) = (layouts.get(dataset), Arc::clone(&delivery.event));
-        Self { delivery: delivery.id.clone(), event, layout, attributes: attributes.clone(), record: OnceLock::new() }
+        Self { delivery: delivery.id.clone(), event, layout, attributes: Arc::clone(attributes), record: OnceLock::new() }
     }
 
     /// Returns whether this is a merge or a split of persons.
@@ -102,6 +102,9 @@ impl Change {
 
 /// Converts an RFC 3339 time to `yyyy-mm-dd hh:mm:ss` in China, the form that every database and spreadsheet reads.
 pub(super) fn china_time(text: &str) -> Option<String> {
+    if text.ends_with("+08:00") {
+        return Some(text.get(..19)?.replace('T', " "));
+    }
     let millis = sources::parse_time_millis(text)?;
     Some(clock::rfc3339(clock::second_of(millis)).get(..19)?.replace('T', " "))
 }

@@ -42,7 +42,13 @@ pub struct Column {
 impl Column {
     /// Returns the column's value in `record`, or `None` if it is missing or null.
     pub(crate) fn of<'r>(&self, record: &'r Value) -> Option<&'r Value> {
-        record.pointer(&self.pointer).filter(|value| !value.is_null())
+        // `Value::pointer` allocates for each segment, which only an escaped name needs.
+        let value = if self.pointer.contains('~') {
+            record.pointer(&self.pointer)
+        } else {
+            self.pointer.split('/').skip(1).try_fold(record, |value, name| value.get(name))
+        };
+        value.filter(|value| !value.is_null())
     }
 
     pub(crate) fn is_json(&self) -> bool {

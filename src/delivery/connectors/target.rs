@@ -49,7 +49,7 @@ impl ConnectorTarget {
     ///
     /// After a rejection the batch is halved until the rejected record is alone. Later records with its key are held back.
     async fn write(&self, batch: &[Delivery], outcomes: &mut Vec<Outcome>) -> Result<(), Fault> {
-        let attributes = self.hub.attributes(&self.partner).await.map_err(|error| error.fault())?;
+        let attributes = Arc::new(self.hub.attributes(&self.partner).await.map_err(|error| error.fault())?);
         let changes: Vec<Change> = batch.iter().map(|delivery| Change::new(delivery, &attributes, &self.layouts)).collect();
         let mut sink = self.sink.lock().await;
         let (mut size, mut held) = (changes.len(), FxHashSet::default());

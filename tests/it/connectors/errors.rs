@@ -79,3 +79,12 @@ async fn server_outside_the_allowed_networks_gets_nothing() {
     site.run_until_logged(&dispatcher::egress::Error::AddressRefused.fault().code.to_string()).await;
     assert_eq!(select(&url, ["count(*)"], "pg_tables WHERE schemaname = 'public'").await, [["0"]]);
 }
+
+#[cfg(feature = "odbc")]
+#[tokio::test(flavor = "multi_thread")]
+async fn odbc_server_must_be_in_the_allowed_networks() {
+    let site = site_with_table("odbc:Driver={PostgreSQL Unicode};Server=127.0.0.1;Port=1").await;
+    site.set_partner("kind = 'sql'\nurl = '${PARTNER_URL}'\ndialect = 'postgres'\nallow = ['127.0.9.0/24']", "");
+    site.submit("1", 10..11, "王小宝", 2);
+    site.run_until_logged(&dispatcher::egress::Error::AddressRefused.fault().code.to_string()).await;
+}

@@ -71,8 +71,7 @@ impl Cell {
             (Some(Value::String(amount)), Kind::Money) if amount.parse::<f64>().is_ok() => Self::Money(amount.clone()),
             (Some(Value::String(time)), Kind::DateTime) => Self::Text(china_time(time).unwrap_or_else(|| time.clone())),
             (Some(Value::String(code)), Kind::Code(list)) => {
-                let entry =
-                    CodeLists::embedded().get(list).and_then(|list| list.entries.iter().find(|entry| entry.code == *code));
+                let entry = CodeLists::embedded().get(list).and_then(|list| list.find(code));
                 Self::Text(entry.map(|entry| &entry.zh).filter(|name| !name.is_empty()).unwrap_or(code).clone())
             }
             (Some(Value::String(text)), _) => Self::Text(text.clone()),

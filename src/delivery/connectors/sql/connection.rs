@@ -23,7 +23,7 @@ enum Location {
     /// The URL of a SQLite file.
     File(String),
     #[cfg(feature = "odbc")]
-    Odbc(secrecy::SecretString),
+    Odbc(secrecy::SecretString, Address),
 }
 
 pub(super) enum Connection {
@@ -44,6 +44,7 @@ impl Database {
                     password
                         .map_or_else(|| text.to_owned(), |password| format!("{};PWD={password}", text.trim_end_matches(';')))
                         .into(),
+                    super::odbc::address(server, text)?,
                 )
             }
             #[cfg(not(feature = "odbc"))]
@@ -64,7 +65,10 @@ impl Database {
             }
             Location::File(url) => url.clone(),
             #[cfg(feature = "odbc")]
-            Location::Odbc(text) => return super::odbc::OdbcConnection::open(text.clone()).await.map(Connection::Odbc),
+            Location::Odbc(text, address) => {
+                address.check().await?;
+                return super::odbc::OdbcConnection::open(text.clone()).await.map(Connection::Odbc);
+            }
         };
         sqlx::any::install_default_drivers();
         let connection = AnyConnection::connect(&url).await.map_err(|error| classify(&error))?;

@@ -6,8 +6,28 @@ use odbc_api::{Connection, ConnectionOptions, Cursor, environment, parameter::Va
 use secrecy::{ExposeSecret, SecretString};
 
 use super::connection::{Parameter, of_sql_state};
+use crate::server::Address;
 use crate::{login_rejected, unavailable};
 use errors::Fault;
+use model::agreements::connector::Server;
+
+/// The attributes by which drivers name their server.
+const SERVER_ATTRIBUTES: [&str; 7] = ["server", "servername", "host", "hostname", "address", "addr", "dbq"];
+
+/// Returns the hosts that a connection string names, for the check against the partner's networks.
+pub(super) fn address(server: &Server, text: &str) -> Result<Address, Fault> {
+    let attributes = text.split(';').filter_map(|attribute| attribute.split_once('='));
+    let values = attributes.filter(|(name, _)| SERVER_ATTRIBUTES.contains(&name.trim().to_lowercase().as_str()));
+    // SQL Server writes `tcp:host\instance,port`, Oracle `//host:port/service`, and PostgreSQL `host1,host2`.
+    let parts = values
+        .flat_map(|(_, value)| value.trim_matches([' ', '{', '}']).split(','))
+        .filter(|part| part.trim().parse::<u16>().is_err());
+    let hosts: Vec<&str> = parts
+        .filter_map(|part| part.trim().trim_start_matches("tcp:").trim_start_matches("//").split(['\\', '/']).next())
+        .collect();
+    let named = Server { url: format!("odbc://{}", hosts.join(",")).into(), password: None, ..server.clone() };
+    Address::new(&named, &["odbc"], "a connection string that names its server, like `odbc:Driver={DM8};Server=10.1.2.3:5236`")
+}
 
 const LOGIN_TIMEOUT_SECS: u32 = 10;
 const STATEMENT_TIMEOUT_SECS: usize = 240;
