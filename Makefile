@@ -80,6 +80,9 @@ bench/pipeline: ## Throughput, compared with a bare relay (default)
 bench/adapters: ## Rows per CPU second for each file format (CIVILHUB_ROWS, CIVILHUB_ROUNDS)
 	program=$$(scripts/common/optimised.sh) && $$program bench adapters --rows $${CIVILHUB_ROWS:-20000} --rounds $${CIVILHUB_ROUNDS:-7}
 
+bench/connectors: ## Tables, queues and spreadsheets, compared with their bare client libraries
+	scripts/bench/connectors.sh
+
 bench/identity: ## Person matching, compared with Splink (needs: pip install splink pypinyin pandas)
 	program=$$(scripts/common/optimised.sh) && people=$${CIVILHUB_PEOPLE:-/tmp/civilhub-people} && \
 	$$program bench identity --records $${CIVILHUB_RECORDS:-100000} --write $$people && \

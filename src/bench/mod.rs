@@ -2,6 +2,7 @@
 //! known ground truth, and each decoder with its underlying library.
 
 pub mod adapters;
+pub mod connectors;
 pub mod indexing;
 pub mod linking;
 pub mod meter;

@@ -1,6 +1,7 @@
-//! `civilhub bench adapters|pipeline|crowd|year|lake|soak|identity|settle|partners`
+//! `civilhub bench adapters|connectors|pipeline|crowd|year|lake|soak|identity|settle|partners`
 
 mod adapters;
+mod connectors;
 mod partners;
 mod skew;
 mod years;
@@ -27,6 +28,8 @@ enum Command {
     /// Benchmark every input format. Measures decoder, mapping and envelope in rows per CPU second, and compares with the
     /// underlying library on the same bytes.
     Adapters(adapters::Args),
+    /// Benchmark the table, queue and spreadsheet connectors, and compare each with its bare client library.
+    Connectors(connectors::Args),
     /// Benchmark person matching in memory against known ground truth.
     Identity(super::identity::bench::Args),
     /// Benchmark the settlement service, with two hospitals competing for every cap.
@@ -106,6 +109,7 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
 async fn bench(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let (records, persons, amqp, store, format) = match args.command {
         Command::Adapters(args) => return adapters::run(global, args, temporary()?.path()).await,
+        Command::Connectors(args) => return connectors::run(global, &args, temporary()?.path()).await,
         Command::Identity(args) => return super::identity::bench::run(&args).await,
         Command::Crowd(args) => return skew::run(global, &args, temporary()?.path()).await,
         Command::Year(args) => return years::year(global, &args, temporary()?.path()).await,

@@ -172,6 +172,7 @@ fn database_clients() -> Vec<(String, String)> {
         "src/delivery/connectors/sql",
         "src/tools/simulate",
         "src/bench/adapters/tables.rs",
+        "src/bench/connectors",
         "src/platform/db",
     ];
     let is_client =
