@@ -17,13 +17,20 @@ pub(crate) struct NewestFirst<'a> {
     pub limit: i64,
 }
 
-/// Stores the nonces of a partner's signed requests until `expires_at`, to detect replayed requests. Returns how many of the
-/// nonces were new.
-pub(crate) async fn insert_nonces(store: &Store, partner: &str, nonces: &BTreeSet<&str>, expires_at: i64) -> Result<u64, Error> {
-    let rows = Value::Array(nonces.iter().map(|nonce| json!([nonce])).collect()).to_string();
-    let sql = "INSERT INTO api_nonce (partner, nonce, expires_at) SELECT $2, value ->> 0, CAST($3 AS BIGINT) FROM {rows} WHERE true \
-               ON CONFLICT DO NOTHING";
-    store.write(sql, &[rows.into(), partner.into(), expires_at.into()]).await
+/// Stores `(partner, nonce)` pairs until `expires_at`, to detect replayed requests. Returns the pairs that were new. They are
+/// inserted in sorted order, so that two processes cannot deadlock.
+pub(crate) async fn insert_nonces(
+    store: &Store,
+    nonces: &BTreeSet<&(String, String)>,
+    expires_at: i64,
+) -> Result<BTreeSet<(String, String)>, Error> {
+    let rows: Value = nonces.iter().map(|(partner, nonce)| json!([partner, nonce])).collect();
+    let sql = "INSERT INTO api_nonce (partner, nonce, expires_at) SELECT value ->> 0, value ->> 1, CAST($2 AS BIGINT) FROM {rows} \
+               WHERE true ON CONFLICT DO NOTHING RETURNING partner, nonce";
+    let mut tx = store.begin().await?;
+    let inserted = tx.read(sql, &[rows.to_string().into(), expires_at.into()]).await?;
+    tx.commit().await?;
+    Ok(inserted.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
 /// Counts a partner's nonces that have not been deleted yet.

@@ -2,6 +2,7 @@
 //! limit, idempotency. Every response then goes through `postprocess`.
 
 mod host;
+pub(super) mod nonces;
 mod postprocess;
 mod signer;
 

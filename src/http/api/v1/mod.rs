@@ -54,6 +54,7 @@ type Limiter = DefaultDirectRateLimiter;
 pub struct Api {
     pub hub: Arc<Hub>,
     rates: Arc<BTreeMap<String, Limiter>>,
+    nonces: guard::nonces::Nonces,
     /// Rate limiter for the institutions that share a partner's agreements.
     pub(crate) institution_rates: Arc<DefaultKeyedRateLimiter<String>>,
     /// The person index used for partner lookups.
@@ -112,6 +113,7 @@ impl Api {
             persons,
             institution_rates: Arc::new(guard::institution_limiter()),
             rates: Arc::new(rates),
+            nonces: guard::nonces::Nonces::new(hub.store.clone()),
             hub,
         }
     }

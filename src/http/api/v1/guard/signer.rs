@@ -1,15 +1,12 @@
 //! Authenticates a signed request by checking the signed host, the key, the signature and the single-use nonce.
 
-use std::collections::BTreeSet;
-
 use axum::http::{header, request::Parts};
 
 use super::super::{
     Api, Caller, keys,
-    problem::{CLOCK, KEY, NOT_COVERED, Problem, REPLAY},
+    problem::{CLOCK, KEY, NOT_COVERED, Problem},
     slug,
 };
-use crate::repository;
 use crypto::signature::{
     self,
     base::Message,
@@ -79,7 +76,6 @@ async fn consume_nonces(api: &Api, partner: &str, found: &[Candidate], now: i64)
     if found.iter().any(|candidate| candidate.created > now + MAX_CLOCK_SKEW) {
         return Err(CLOCK.into());
     }
-    let nonces: BTreeSet<&str> = found.iter().map(|candidate| candidate.nonce.as_str()).collect();
-    let inserted = repository::insert_nonces(&api.hub.store, partner, &nonces, now * 1000 + NONCE_TTL_MS).await?;
-    if inserted == nonces.len() as u64 { Ok(()) } else { Err(REPLAY.into()) }
+    let nonces: Vec<&str> = found.iter().map(|candidate| candidate.nonce.as_str()).collect();
+    api.nonces.consume(partner, nonces, now * 1000 + NONCE_TTL_MS).await
 }
