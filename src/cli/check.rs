@@ -43,7 +43,7 @@ pub(super) async fn run(global: &Global, format: output::Format) -> anyhow::Resu
     let (summary, faults) = match global.config() {
         Err(faults) => (json!({}), faults.0),
         // Use fixed keys, so that the check creates no key file.
-        Ok(config) => match HubDefinitions::load(&config, &Keys::dry_run(), SecretsPolicy::Optional) {
+        Ok(config) => match HubDefinitions::load_with(&config, &Keys::dry_run(), SecretsPolicy::Optional, runtime::AT_START) {
             Err(faults) => (json!({}), faults),
             Ok(definitions) => {
                 warnings = self::warnings(&definitions);
