@@ -14,8 +14,8 @@ use versions::latest;
 /// Minimum (`MIN_BATCH`) and maximum (`MAX_BATCH`) batch size while live records are flowing.
 const MIN_BATCH: usize = 4;
 const MAX_BATCH: usize = 256;
-/// Batch size when there is no live traffic, large enough to give every partition a full batch.
-pub(super) const IDLE_BATCH: usize = 1_024;
+/// Batch size when there is no live traffic, large enough to fill a batch of the lake, which otherwise waits for more.
+pub(super) const IDLE_BATCH: usize = 4_096;
 /// Extra latency that counts as negligible.
 const NEGLIGIBLE_DELAY: Duration = Duration::from_millis(10);
 
