@@ -139,6 +139,7 @@ CREATE INDEX alert_at ON alert (at);
 CREATE INDEX alert_due ON alert (state, due_on, at, id, severity, rule, division, handed, officer);
 CREATE INDEX alert_object ON alert (object_id);
 CREATE INDEX alert_officer ON alert (state, officer) WHERE officer <> '';
+CREATE INDEX alert_person ON alert (person_key) WHERE person_key <> '';
 CREATE INDEX alert_place ON alert (state, division, due_on, at, id, rule, severity, amount);
 CREATE INDEX alert_rule ON alert (state, rule, severity, amount);
 
@@ -151,6 +152,7 @@ CREATE TABLE alert_act (
     officer TEXT NOT NULL,
     act TEXT NOT NULL,
     note TEXT NOT NULL,
+    township TEXT NOT NULL DEFAULT '',
     PRIMARY KEY (alert_id, seq)
 );
 
@@ -247,6 +249,14 @@ CREATE TABLE backfill (
 );
 CREATE INDEX backfill_state ON backfill (state);
 
+-- Owner: src/ops/runtime/repository.rs
+-- The number of queued messages, once a minute for a day. Minutes without a backlog have no row.
+CREATE TABLE backlog_sample (
+    minute BIGINT,
+    messages BIGINT NOT NULL,
+    PRIMARY KEY (minute)
+);
+
 -- Owner: src/identity/repository/reviews.rs
 -- Pairs of persons that a reviewer marked as different.
 CREATE TABLE cannot_link (
@@ -304,6 +314,8 @@ CREATE TABLE console_user (
     locked_until BIGINT NOT NULL,
     created_at BIGINT NOT NULL,
     origin TEXT NOT NULL DEFAULT '',
+    display_name TEXT NOT NULL DEFAULT '',
+    partner TEXT NOT NULL DEFAULT '',
     PRIMARY KEY (name)
 );
 CREATE INDEX console_user_origin ON console_user (origin);
@@ -370,6 +382,19 @@ CREATE TABLE dead_tally (
     records BIGINT NOT NULL,
     PRIMARY KEY (code, stage, state)
 );
+
+-- Owner: src/delivery/dispatcher/repository/attempts.rs
+-- The number of failed attempts and the last error of a delivery that was, or still is, retried.
+CREATE TABLE delivery_attempt (
+    delivery_id TEXT,
+    partner TEXT NOT NULL,
+    attempts BIGINT NOT NULL,
+    at BIGINT NOT NULL,
+    code TEXT NOT NULL,
+    message TEXT NOT NULL,
+    PRIMARY KEY (delivery_id)
+);
+CREATE INDEX delivery_attempt_partner ON delivery_attempt (partner, at);
 
 -- Owner: src/services/disaster/repository.rs
 -- What offices did with each disaster report: verify, return or forward it.
@@ -440,6 +465,9 @@ CREATE TABLE disaster_report (
     explained BIGINT NOT NULL DEFAULT 0,
     again BIGINT NOT NULL DEFAULT 0,
     sent TEXT NOT NULL DEFAULT '',
+    county_figures TEXT NOT NULL DEFAULT '',
+    province_figures TEXT NOT NULL DEFAULT '',
+    first_submitted_at BIGINT NOT NULL DEFAULT 0,
     PRIMARY KEY (report_key)
 );
 CREATE INDEX disaster_report_event ON disaster_report (event_no, division, seq, hazard, as_of);
@@ -474,6 +502,7 @@ CREATE TABLE dispute (
     answered_by TEXT NOT NULL,
     closed_at BIGINT NOT NULL,
     division TEXT NOT NULL DEFAULT '?',
+    officer TEXT NOT NULL DEFAULT '',
     PRIMARY KEY (id)
 );
 CREATE INDEX dispute_by ON dispute (opened_by, opened_at, id);
