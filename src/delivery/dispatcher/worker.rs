@@ -228,6 +228,7 @@ impl Worker {
         let outcomes = step.run(self.lane.deliver(&deliveries)).await;
         metrics::export_spans(&self.lane, &deliveries, &outcomes, timing.end());
         metrics::record_outcomes(&self.lane, &outcomes);
+        self.lane.count_last_failure(&self.store).await;
         let mut wait = None;
         for (index, outcome) in due.into_iter().zip(outcomes) {
             match outcome {

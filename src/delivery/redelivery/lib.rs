@@ -2,3 +2,4 @@
 
 pub mod on_request;
 pub mod repository;
+pub mod test_event;

@@ -61,6 +61,7 @@ async fn step(hub: &Hub, lane: &Lane, needs_new_id: bool, queue: &mut ResendQueu
         return Ok(POLL_INTERVAL);
     }
     let outcomes = lane.deliver(&batch).await;
+    lane.count_last_failure(&hub.store).await;
     let (mut pause, mut ended, mut entries, mut settled) = (Duration::ZERO, Vec::new(), Vec::new(), Vec::new());
     for ((requested, delivery), outcome) in requested.iter().zip(&batch).zip(outcomes) {
         let state = match outcome {

@@ -26,6 +26,8 @@ pub struct Partner {
     pub transport: Transport,
     /// The reason why the partner has no endpoint, if so. Its deliveries then wait in its mailbox.
     pub unreachable: Option<Unreachable>,
+    /// The endpoint that its file describes. Unlike [`Partner::endpoint`], it does not depend on the secrets of this process.
+    pub configured_endpoint: Endpoint,
     /// Signed requests per second to the partner API.
     pub requests_per_second: NonZeroU32,
     /// The setting as written in the file. [`Partner::daily_person_limit`] is the limit that applies.
@@ -178,13 +180,18 @@ impl Partner {
 
     /// Returns the kind of endpoint through which the partner is reached.
     pub fn endpoint(&self) -> Endpoint {
-        match &self.transport {
-            _ if self.unreachable.is_some() => Endpoint::None,
-            Transport::Lake => Endpoint::Lake,
-            Transport::Webhook(_) => Endpoint::Webhook,
-            Transport::Mailbox(_) => Endpoint::Mailbox,
-            Transport::Files(_) => Endpoint::Files,
-            Transport::Connector(connector) => Endpoint::Connector(connector.kind.as_str()),
+        if self.unreachable.is_some() { Endpoint::None } else { self.transport.endpoint() }
+    }
+}
+
+impl Transport {
+    pub(super) fn endpoint(&self) -> Endpoint {
+        match self {
+            Self::Lake => Endpoint::Lake,
+            Self::Webhook(_) => Endpoint::Webhook,
+            Self::Mailbox(_) => Endpoint::Mailbox,
+            Self::Files(_) => Endpoint::Files,
+            Self::Connector(connector) => Endpoint::Connector(connector.kind.as_str()),
         }
     }
 }

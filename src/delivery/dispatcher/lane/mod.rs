@@ -5,7 +5,7 @@ use std::{
     collections::{HashMap, HashSet},
     num::NonZeroU32,
     sync::{
-        Mutex,
+        Mutex, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
     time::{Duration, Instant},
@@ -15,7 +15,7 @@ use governor::Quota;
 
 use super::webhook::{OUT_OF_TIME, key_held, response::BUSY};
 use errors::{Code, Fault};
-use model::event::{Delivery, Outcome, PartitionKey, SubscriptionId, Target};
+use model::event::{Delivery, DeliveryId, Outcome, PartitionKey, SubscriptionId, Target};
 
 mod batches;
 pub mod circuit;
@@ -62,6 +62,15 @@ impl Default for Settings {
     }
 }
 
+/// The most deliveries of one failed call whose attempts are counted.
+const MAX_COUNTED_DELIVERIES: usize = 1_000;
+
+/// A call of the target that failed and will be retried.
+struct FailedAttempt {
+    deliveries: Vec<DeliveryId>,
+    fault: Fault,
+}
+
 /// The delivery channel to one partner: a target wrapped in a rate limiter and a circuit breaker.
 pub struct Lane {
     subscription: SubscriptionId,
@@ -75,6 +84,7 @@ pub struct Lane {
     suspect_count: AtomicUsize,
     /// Set if the partner takes several events in one request.
     outbox: Option<Outbox>,
+    last_failure: Mutex<Option<FailedAttempt>>,
 }
 
 impl Lane {
@@ -92,6 +102,7 @@ impl Lane {
             suspects: Mutex::default(),
             suspect_count: AtomicUsize::new(0),
             outbox: None,
+            last_failure: Mutex::default(),
         }
     }
 
@@ -106,6 +117,17 @@ impl Lane {
     /// Returns the partner's subscription id.
     pub fn subscription(&self) -> &SubscriptionId {
         &self.subscription
+    }
+
+    /// Stores the last failed call of the target, unless it is stored already. The count of attempts is only for display, so an
+    /// error is logged and does not cost the caller its outcomes.
+    pub async fn count_last_failure(&self, store: &db::Store) {
+        let attempt = self.last_failure.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(FailedAttempt { deliveries, fault }) = attempt
+            && let Err(error) = crate::repository::attempts::record(store, self.subscription.as_str(), &deliveries, &fault).await
+        {
+            tracing::warn!(subscription = %self.subscription, %error, "cannot count a failed attempt");
+        }
     }
 
     /// Returns the circuit breaker's state, for metrics and the console.
@@ -239,6 +261,11 @@ impl Lane {
             self.circuit.succeeded();
             return outcomes;
         };
+        let has_failed = |outcome: &Outcome| matches!(outcome, Outcome::Unavailable { fault, .. } if fault.code != OUT_OF_TIME);
+        let failed = chunk.iter().zip(&outcomes).filter(|(_, outcome)| has_failed(outcome));
+        let deliveries = failed.map(|(delivery, _)| delivery.id.clone()).take(MAX_COUNTED_DELIVERIES).collect();
+        *self.last_failure.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(FailedAttempt { deliveries, fault: fault.clone() });
         if let Some(requested) = requested.filter(|_| fault.code == BUSY) {
             self.circuit.set_retry_after(Instant::now() + requested);
         }

@@ -190,3 +190,11 @@ pub async fn count_copies_between(store: &Store, partner: &str, from: i64, to: i
 
 /// How long a delivery can be resent, in milliseconds.
 pub const COPY_RETENTION_MS: i64 = 7 * model::clock::DAY_MS;
+
+/// Stores the encrypted copy of a test event, from which a resend request delivers it.
+///
+/// # Errors
+/// The database failed.
+pub async fn insert_test_copy(tx: &mut Tx, partner: &str, delivery: &Delivery, bodies: Vec<String>) -> Result<(), Error> {
+    insert_copies(tx, partner, std::iter::once(delivery), bodies).await
+}

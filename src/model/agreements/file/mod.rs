@@ -98,6 +98,10 @@ pub(super) fn read(
             schemas_url: format!("{}/{schemas_token}", context.schemas),
             schemas_token,
             codes,
+            configured_endpoint: match unreachable {
+                Some(super::partner::Unreachable::NoToken) => super::partner::Endpoint::None,
+                _ => transport.endpoint(),
+            },
             transport: if unreachable.is_some() { mailbox_only(transport) } else { transport },
             unreachable,
             requests_per_second: NonZeroU32::new(requests).unwrap_or(NonZeroU32::MIN),
