@@ -68,6 +68,7 @@ fn state(dispute: &Dispute) -> String {
         ("answered" | "closed", ..) => dispute.outcome.as_str(),
         (_, _, "unchanged") => "a newer record has the same value",
         (_, _, "unknown") => "a newer record cannot be compared: answer manually",
+        (_, _, "not-as-proposed") => "a newer record does not have the proposed value: answer manually",
         (_, true, _) => "upheld, awaiting the corrected record",
         _ => "",
     };

@@ -24,6 +24,7 @@ mod receipt_wait;
 mod repository;
 pub mod ruling;
 mod storage;
+pub mod values;
 mod versions;
 pub mod withdraw;
 pub mod worker;

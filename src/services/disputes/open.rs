@@ -8,9 +8,10 @@ use super::{
     dotted, receipt_wait,
     repository::{self, NewDispute},
     storage::{About, MAX_ATTEMPTS, entry, failed},
+    values,
     versions::{self, Recipient, Version},
 };
-use ::versions::{latest, repository::objects};
+use ::versions::repository::objects;
 use db::Error;
 use errors::Fault;
 use ledger::Kind;
@@ -95,13 +96,14 @@ pub async fn open(
         Disputant::Office => resolve().await?,
     };
     let id = id(disputant, &object.id, &version.event_id, &claim.pointer);
+    let id = if *disputant == Disputant::Office { after_rejections(disputes, id).await.map_err(failed)? } else { id };
     let field = Field { dispute: &id, pointer: &claim.pointer };
     let mut disputed = compare::hash_disputed_value(disputes, agreements, &field, &version).await.map_err(failed)?;
     disputed.partition = Box::pin(partition(disputes, &object.id, &version.event_id)).await.map_err(failed)?;
     disputed.delivered_id = delivered_id.or_else(|| object.delivered_id.clone());
     let mut attempt = 1;
     loop {
-        match write(disputes, disputant, &object, &version, claim, &disputed, workdays).await {
+        match write(disputes, (&id, disputant), &object, &version, claim, &disputed, workdays).await {
             Ok(created) => return Ok(Opened { id, created }),
             Err(error) if attempt == MAX_ATTEMPTS => return Err(error.fault()),
             Err(_) => attempt += 1,
@@ -109,11 +111,19 @@ pub async fn open(
     }
 }
 
+/// Returns `id`, or the ID of its successor if that dispute was rejected. An officer can thus dispute a field again after a
+/// mistaken rejection. Partners' disputes have no successors, because their requests must be safe to repeat.
+async fn after_rejections(disputes: &DisputeStore, mut id: String) -> Result<String, Error> {
+    while repository::find(&disputes.store, &id).await?.is_some_and(|dispute| dispute.outcome == "rejected") {
+        id = format!("ds_{}", unlike_numbers(&digest(["dispute after", &id])[..12]));
+    }
+    Ok(id)
+}
+
 /// Returns the encrypted partition key of the record `object` if `event` is still its latest version, otherwise `None`. The key
 /// of a later version would reveal where the record belongs now.
 async fn partition(disputes: &DisputeStore, object: &str, event: &str) -> Result<Option<String>, Error> {
-    let objects = [object.to_owned()];
-    let last = latest::readable(&disputes.store, &disputes.keys, &objects).await?.pop();
+    let last = values::latest_version(disputes, object).await?;
     Ok(last.filter(|last| last.id.as_str() == event).map(|last| disputes.keys.seal(last.partitionkey.as_str().as_bytes())))
 }
 
@@ -249,23 +259,28 @@ fn id(disputant: &Disputant, object: &str, event: &str, pointer: &str) -> String
 /// Inserts the dispute with its ledger entries. Returns false if it already exists.
 async fn write(
     disputes: &DisputeStore,
-    disputant: &Disputant,
+    (id, disputant): (&str, &Disputant),
     object: &DisputedObject,
     version: &Version,
     claim: &Claim,
     disputed: &DisputedValue,
     workdays: u16,
 ) -> Result<bool, Error> {
-    let id = &id(disputant, &object.id, &version.event_id, &claim.pointer);
     let now = clock::millis();
     let due = clock::iso_date(workday::add_workdays(clock::today(), u32::from(workdays)));
     let system = object.source.strip_prefix("/systems/").unwrap_or(&object.source);
     let dataset = object.dataset();
-    let body = json!({ "problem": claim.problem, "proposed": claim.proposed });
+    let mut body = json!({ "problem": claim.problem, "proposed": claim.proposed });
+    let latest =
+        Box::pin(values::latest_version(disputes, &object.id)).await?.filter(|latest| latest.id.as_str() == version.event_id);
+    if let Some(value) = latest.as_ref().and_then(|latest| latest.data.record.pointer(&claim.pointer)) {
+        body["disputed"] = value.clone();
+    }
     let mut tx = disputes.store.begin().await?;
     let new = NewDispute {
         id,
         opened_by: disputant.as_str(),
+        officer: disputes.officer.as_deref().unwrap_or_default(),
         system,
         dataset,
         dataschema: &object.dataschema,
@@ -291,6 +306,8 @@ async fn write(
 
 #[cfg(test)]
 mod tests {
+    use ::versions::latest;
+
     use super::*;
     use db::Store;
     use model::{agreements::keys::AgreementKeys, event::cloud_event::placeholder_event};

@@ -41,7 +41,8 @@ pub struct Dispute {
     pub opened_at: i64,
     pub due_on: String,
     pub promised_at: i64,
-    /// Result of comparing the latest newer record with the disputed value: `unchanged`, `unknown` or empty.
+    /// Result of comparing the latest newer record with the disputed value: `unchanged`, `unknown`, `not-as-proposed` or
+    /// empty.
     pub newer_record: String,
     pub fix_event: String,
     #[serde(skip)]
@@ -49,10 +50,13 @@ pub struct Dispute {
     pub answered_at: i64,
     pub answered_by: String,
     pub closed_at: i64,
+    /// The console account or CLI user who opened the dispute, or empty if a partner did.
+    #[serde(skip)]
+    pub officer: String,
 }
 
 const COLUMNS: &str = "SELECT id, opened_by, system, dataset, dataschema, subject, object_id, event_id, pointer, state, outcome, said, body, reason, \
-     opened_at, due_on, promised_at, checked, fix_event, fix_sequence, answered_at, answered_by, closed_at FROM dispute";
+     opened_at, due_on, promised_at, checked, fix_event, fix_sequence, answered_at, answered_by, closed_at, officer FROM dispute";
 
 fn dispute(row: &Row) -> Dispute {
     Dispute {
@@ -79,6 +83,7 @@ fn dispute(row: &Row) -> Dispute {
         answered_at: row.int(20),
         answered_by: row.text(21),
         closed_at: row.int(22),
+        officer: row.text(23),
     }
 }
 
@@ -252,6 +257,7 @@ pub(super) async fn at_stage(store: &Store, stage: Stage) -> Result<Vec<Dispute>
 pub(super) struct NewDispute<'a> {
     pub id: &'a str,
     pub opened_by: &'a str,
+    pub officer: &'a str,
     pub system: &'a str,
     pub dataset: &'a str,
     pub dataschema: &'a str,
@@ -268,8 +274,8 @@ pub(super) struct NewDispute<'a> {
 /// Stores a dispute. Returns false if it already exists.
 pub(super) async fn insert(tx: &mut Tx, new: NewDispute<'_>) -> Result<bool, Error> {
     let sql = "INSERT INTO dispute (id, opened_by, system, dataset, dataschema, subject, object_id, event_id, pointer, state, outcome, said, body, \
-               reason, opened_at, due_on, promised_at, checked_event, checked, fix_event, fix_said, fix_sequence, answered_at, answered_by, closed_at) \
-               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, 'opened', '', $10, $11, '', $12, $13, 0, '', '', '', '', 0, 0, '', 0) \
+               reason, opened_at, due_on, promised_at, checked_event, checked, fix_event, fix_said, fix_sequence, answered_at, answered_by, closed_at, officer) \
+               VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, 'opened', '', $10, $11, '', $12, $13, 0, '', '', '', '', 0, 0, '', 0, $14) \
                ON CONFLICT DO NOTHING";
     let args = [
         new.id.into(),
@@ -285,6 +291,7 @@ pub(super) async fn insert(tx: &mut Tx, new: NewDispute<'_>) -> Result<bool, Err
         new.encrypted_claim.into(),
         new.opened_at.into(),
         new.due_on.into(),
+        new.officer.into(),
     ];
     Ok(tx.execute(sql, &args).await? != 0)
 }
@@ -323,6 +330,8 @@ pub(super) async fn is_unanswered(tx: &mut Tx, id: &str) -> Result<bool, Error> 
 pub(super) enum Comparison {
     Unchanged,
     Unknown,
+    /// The value has changed, but not to the proposed one.
+    NotAsProposed,
     /// The version repeats the same content, so the previous result stays.
     Repeat,
 }
@@ -332,6 +341,7 @@ impl Comparison {
         match self {
             Self::Unchanged => "unchanged",
             Self::Unknown => "unknown",
+            Self::NotAsProposed => "not-as-proposed",
             Self::Repeat => "",
         }
     }
@@ -533,7 +543,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let store = Store::scratch(folder.path()).await.unwrap();
         let sql = "INSERT INTO dispute SELECT value ->> 0, '', '', '', '', '', '', '', '', $2, '', '', '', '', 0, $3, 0, '', '', '', '', \
-                   0, 0, '', 0, '220105' FROM {rows}";
+                   0, 0, '', 0, '220105', '' FROM {rows}";
         for (state, day, count) in [("sent", "2017-07-17", 1001), ("opened", "2017-07-18", 1), ("answered", "2017-07-03", 1)] {
             store
                 .write(sql, &[Arg::rows((0..count).map(|one| format!("{state}-{one}"))), state.into(), day.into()])

@@ -13,6 +13,7 @@ use super::{
     newer_version::{NewerVersionCheck, check_for_correction, mark_corrected},
     repository::{self, Comparison, Dispute, ReceivedCorrection, Stage},
     storage::entry,
+    values,
     versions::{self, Recipient},
     withdraw,
 };
@@ -79,6 +80,10 @@ async fn pass(
 
 async fn check_newer_version(disputes: &DisputeStore, agreements: &Agreements, dispute: &Dispute) -> Result<(), Error> {
     match check_for_correction(disputes, agreements, dispute).await? {
+        // The correction may contain a new mistake, so the owner must confirm it.
+        NewerVersionCheck::Changed(newer) if Box::pin(values::load(disputes, dispute)).await?.contradicts_proposal() => {
+            repository::record_comparison(&disputes.store, &dispute.id, &newer.last, Comparison::NotAsProposed).await
+        }
         NewerVersionCheck::Changed(newer) => {
             mark_corrected(disputes, agreements, dispute, &newer, "record", "").await.map(|_| ())
         }
