@@ -33,8 +33,10 @@ pub mod view;
 pub use intake::store_reports;
 pub use loading::{events, events_below, load, merge_target};
 pub use model::china::division::stem;
-pub use report::Report;
-pub use repository::{ReportLocation, UncheckedReports, report_locations, reported_event_ids, unchecked_report_counts};
+pub use report::{EarlierVersions, Report};
+pub use repository::{
+    ReportLocation, UncheckedReports, event_id_of_report, report_locations, reported_event_ids, unchecked_report_counts,
+};
 
 use errors::Code;
 

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::{
     Report, level,
+    report::Figures,
     report_actions::{self, ReportAction},
     stem,
     view::{View, roll_up},
@@ -18,7 +19,8 @@ const BY_PROVINCE: [&str; 2] = ["PROV_CHECKED", "REPORTED"];
 
 /// An office's overview of what it has submitted and can submit to the ministry for one disaster.
 pub struct MinistryOverview<'a> {
-    /// The verified figures, which the ministry will have after the next submission.
+    /// The verified figures, which the ministry will have after the next submission. A report that was entered again counts with
+    /// its last verified figures until the new ones are verified.
     pub verified: View,
     /// The figures that the ministry has now.
     pub reported: View,
@@ -42,6 +44,10 @@ pub fn ministry_overview<'a>(event_no: &str, reports: &'a [Report], office: &str
     let excluded: BTreeSet<&str> = all.places.refused.iter().map(|excluded| excluded.report.as_str()).collect();
     let counts = |report: &Report| report.as_of <= at && !excluded.contains(report.key.as_str());
     let is_verified = |report: &Report| states.contains(&report.status.as_str()) && counts(report);
+    let last_verified = |report: &Report| {
+        let figures = if province { &report.earlier.verified_by_province } else { &report.earlier.verified_by_county };
+        figures.clone().filter(|_| counts(report))
+    };
     let may_report = province || all.direct.iter().any(|county| county.county == office);
     let sendable = |report: &&Report| counts(report) && report_actions::may_act(report, ReportAction::Report, office);
     let is_unverified = |report: &&Report| report.division.starts_with(stem(office)) && !is_verified(report);
@@ -58,34 +64,32 @@ pub fn ministry_overview<'a>(event_no: &str, reports: &'a [Report], office: &str
     left_out.sort_by(|one, other| (one.1.is_none(), &one.0).cmp(&(other.1.is_none(), &other.0)));
     MinistryOverview {
         ready: if may_report { reports.iter().filter(sendable).collect() } else { Vec::new() },
-        reported: roll_up(event_no, &as_sent(reports), office, at),
-        verified: roll_up(event_no, &exclude_others(reports, is_verified), office, at),
+        reported: roll_up(
+            event_no,
+            &with_figures(reports, |report| report.status == "REPORTED", |report| report.sent.clone()),
+            office,
+            at,
+        ),
+        verified: roll_up(event_no, &with_figures(reports, is_verified, last_verified), office, at),
         uncounted: reports.iter().filter(|report| !counts(report)).map(|report| report.key.as_str()).collect(),
         left_out,
         may_report,
     }
 }
 
-/// Returns a copy of the disaster reports in which each report that the predicate `counts` rejects has the status `RETURNED`.
-/// Such a report adds no figures to the totals, but leaves no gap in its division's report numbering.
-fn exclude_others(reports: &[Report], counts: impl Fn(&Report) -> bool) -> Vec<Report> {
-    let one = |report: &Report| {
-        let status = if counts(report) { report.status.as_str() } else { "RETURNED" };
-        Report { status: status.to_owned(), ..report.clone() }
+/// Returns a copy of the reports in which those that are not `is_current` have their `earlier` figures. A report without any gets
+/// the status `RETURNED`, so that it adds nothing to the totals but leaves no gap in its division's numbering.
+fn with_figures(
+    reports: &[Report],
+    is_current: impl Fn(&Report) -> bool,
+    earlier: impl Fn(&Report) -> Option<Figures>,
+) -> Vec<Report> {
+    let one = |report: &Report| match earlier(report) {
+        _ if is_current(report) => report.clone(),
+        Some(indicators) => Report { status: "REPORTED".to_owned(), indicators, ..report.clone() },
+        None => Report { status: "RETURNED".to_owned(), ..report.clone() },
     };
     reports.iter().map(one).collect()
-}
-
-/// Returns a copy of the disaster reports as the ministry knows them. Submitted reports have the figures that they had at
-/// submission. All others get the status `RETURNED`, so that they add nothing to the totals.
-fn as_sent(reports: &[Report]) -> Vec<Report> {
-    let mut all = exclude_others(reports, |report| report.status == "REPORTED");
-    for report in all.iter_mut().filter(|report| report.status != "REPORTED") {
-        if let Some(sent) = report.sent.take() {
-            (report.status, report.indicators) = ("REPORTED".to_owned(), sent);
-        }
-    }
-    all
 }
 
 /// Returns the last disaster report of each division, from reports sorted by division and report number. If a "no change"

@@ -14,6 +14,16 @@ use super::{
 /// Reported figures, by indicator code.
 pub type Figures = BTreeMap<String, Decimal>;
 
+/// What still counts of a report's earlier versions, after it was entered again.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct EarlierVersions {
+    /// The last figures that the county had verified.
+    pub verified_by_county: Option<Figures>,
+    /// The last figures that the province had verified.
+    pub verified_by_province: Option<Figures>,
+    pub first_submitted_at: Option<i64>,
+}
+
 /// One disaster report from one division.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Report {
@@ -32,6 +42,7 @@ pub struct Report {
     pub indicators: BTreeMap<String, Decimal>,
     /// The figures last submitted to the ministry, if the report has been resubmitted since.
     pub sent: Option<BTreeMap<String, Decimal>>,
+    pub earlier: EarlierVersions,
     /// True if the report has a narrative that explains its figures.
     pub explained: bool,
     /// Population of the reporting area, or 0 if unknown.
@@ -48,7 +59,7 @@ impl Report {
         if level(&self.division) == 2 { Level::Prefecture } else { Level::County }
     }
 
-    /// Returns the seconds by which the report was submitted after its deadline, or 0 if it was on time. `report.vrl` of the
+    /// Returns the seconds by which the report was first submitted after its deadline, or 0 if it was on time. `report.vrl` of the
     /// adapter `disaster-report` has the same rule.
     pub fn seconds_late(&self) -> i64 {
         let due_at = |level: Level, since: i64| deadlines::due(&self.report_type, level, self.as_of, since);
@@ -58,7 +69,10 @@ impl Report {
             Level::Prefecture => county.and_then(|since| due_at(Level::Prefecture, since)),
             _ => county,
         };
-        deadlines::seconds_late(due, self.submitted_at)
+        deadlines::seconds_late(
+            due,
+            self.earlier.first_submitted_at.map_or(self.submitted_at, |first| first.min(self.submitted_at)),
+        )
     }
 
     /// Returns whether no office above the reporting division has approved this disaster report yet, so that its plausibility

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 
 use serde_json::{Map, Value, json};
 
-use super::report::{Report, indicators, millis};
+use super::report::{EarlierVersions, Report, indicators, millis};
 use db::{Error, Row, Store, Tx};
 use model::{clock, event::Event, schema::integer};
 
 /// The columns of a [`Report`].
 const COLUMNS: &str = "report_key, event_no, division, seq, report_type, hazard, occurred_at, as_of, submitted_at, revision + again, \
-     status, indicators, county_at, pref_at, reason, explained, sent";
+     status, indicators, county_at, pref_at, reason, explained, sent, county_figures, province_figures, first_submitted_at";
 
 /// Inserts or updates reports. Changed figures count as a new revision even with the same sequence, because an officer
 /// decides on the revision that they saw. The `revision` column holds the sequence, to which the next event is compared, and
@@ -23,6 +23,12 @@ const UPSERT: &str = "INSERT INTO disaster_report (report_key, event_no, divisio
      value ->> 10, value ->> 11, value ->> 12, CAST(value ->> 13 AS BIGINT), CAST(value ->> 14 AS BIGINT), 0, 0, 0, '' FROM {rows} WHERE true \
      ON CONFLICT (report_key) DO UPDATE SET event_no = excluded.event_no, division = excluded.division, seq = excluded.seq, \
      sent = CASE disaster_report.status WHEN 'REPORTED' THEN disaster_report.indicators ELSE disaster_report.sent END, \
+    county_figures = CASE WHEN disaster_report.status IN ('COUNTY_CHECKED', 'PREF_CHECKED', 'PROV_CHECKED', 'REPORTED') \
+    THEN disaster_report.indicators ELSE disaster_report.county_figures END, \
+    province_figures = CASE WHEN disaster_report.status IN ('PROV_CHECKED', 'REPORTED') \
+    THEN disaster_report.indicators ELSE disaster_report.province_figures END, \
+    first_submitted_at = CASE disaster_report.first_submitted_at WHEN 0 THEN disaster_report.submitted_at \
+    ELSE disaster_report.first_submitted_at END, \
      report_type = excluded.report_type, hazard = excluded.hazard, \
      occurred_at = excluded.occurred_at, as_of = excluded.as_of, submitted_at = excluded.submitted_at, \
      again = disaster_report.again + CASE WHEN excluded.revision = disaster_report.revision THEN 1 ELSE 0 END, \
@@ -69,6 +75,7 @@ fn report_row(event: &Event) -> Value {
 }
 
 fn report(row: &Row) -> Report {
+    let figures = |column| Some(row.str(column)).filter(|text| !text.is_empty()).map(indicators);
     Report {
         key: row.text(0),
         event_no: row.text(1),
@@ -82,7 +89,12 @@ fn report(row: &Row) -> Report {
         revision: row.int(9),
         status: row.text(10),
         indicators: indicators(&row.text(11)),
-        sent: Some(row.str(16)).filter(|sent| !sent.is_empty()).map(indicators),
+        sent: figures(16),
+        earlier: EarlierVersions {
+            verified_by_county: figures(17),
+            verified_by_province: figures(18),
+            first_submitted_at: Some(row.int(19)).filter(|at| *at > 0),
+        },
         county_at: row.int(12),
         pref_at: row.int(13),
         reason: row.text(14),
@@ -474,6 +486,15 @@ pub async fn report_locations(store: &Store, report_key: &str) -> Result<Vec<Rep
     let sql = "SELECT event_no || '/' || report_key, division FROM disaster_report WHERE report_key = $1";
     let rows = store.read(sql, &[report_key.into()]).await?;
     Ok(rows.iter().map(|row| ReportLocation { path: row.text(0), division: row.text(1) }).collect())
+}
+
+/// Returns the ID of the event with a report's current version.
+///
+/// # Errors
+/// The database failed.
+pub async fn event_id_of_report(store: &Store, report_key: &str) -> Result<Option<String>, Error> {
+    let rows = store.read("SELECT event_id FROM disaster_report WHERE report_key = $1", &[report_key.into()]).await?;
+    Ok(rows.first().map(|row| row.text(0)))
 }
 
 #[cfg(test)]

@@ -40,6 +40,7 @@ fn report(area: &str, seq: i64, kind: &str, as_of: &str, stated: serde_json::Val
         status: "ENTERED".to_owned(),
         indicators: indicators(&stated.to_string()),
         sent: None,
+        earlier: crate::EarlierVersions::default(),
         explained: false,
         population: 0,
         county_at: 0,
