@@ -114,15 +114,33 @@ pub async fn resend(
     Ok(if transport == QueryTransport::Mailbox { ResendOutcome::Event(Box::new(event)) } else { ResendOutcome::Sent })
 }
 
-/// Schedules the open queries of the verification request with the number `request` to be resent with the same query numbers,
-/// on an officer's command. Returns the number of open queries, or 0 if the authorisation is no longer valid.
+/// Sends the unanswered queries of a request to these providers again, with the same query numbers. A query that is past its
+/// deadline gets a new one, and its request is reopened. Returns the codes of the providers that will be asked.
+///
+/// Nobody is asked without a valid authorisation, or within ten minutes of the last time.
 ///
 /// # Errors
 /// The database failed.
-pub async fn remind(tx: &mut Tx, request: &str, now: i64) -> Result<u64, Error> {
-    // Without a valid authorisation nothing would be sent.
+pub async fn remind(
+    verifications: &VerificationStore,
+    tx: &mut Tx,
+    request: &str,
+    providers: &[&str],
+    now: i64,
+) -> Result<Vec<String>, Error> {
+    verifications.lock_ledger(tx).await?;
+    let mut asked = Vec::new();
     if !requests::is_authorised(tx, request).await? {
-        return Ok(0);
+        return Ok(asked);
     }
-    queries::remind_request(tx, request, now - MIN_RESEND_INTERVAL_MS, now).await
+    for provider in providers.iter().filter_map(|code| verifications.providers.find(code)) {
+        let (code, due_at) = (provider.code(), crate::request::due(provider.answers.within, clock::today(), now));
+        if queries::extend_overdue(tx, request, code, now, due_at).await? {
+            requests::reopen_for_corrections(tx, &[request.to_owned()]).await?;
+        }
+        if queries::schedule_reminder(tx, request, code, now - MIN_RESEND_INTERVAL_MS).await? {
+            asked.push(code.to_owned());
+        }
+    }
+    Ok(asked)
 }

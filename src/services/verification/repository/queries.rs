@@ -284,17 +284,27 @@ async fn reschedule(tx: &mut Tx, number: &str, update: &str) -> Result<(), Error
     tx.execute(&sql, &[number.into()]).await.map(drop)
 }
 
-/// Schedules a verification request's open queries for immediate sending, and returns how many are open. A query that the
-/// provider already has is sent again only if it was sent before `sent_before`.
-pub(crate) async fn remind_request(tx: &mut Tx, request_no: &str, sent_before: i64, now: i64) -> Result<u64, Error> {
+/// Gives a provider's overdue queries of a request the deadline `due_at`, so that they are sent again. Returns whether it had any.
+pub(crate) async fn extend_overdue(tx: &mut Tx, request_no: &str, provider: &str, now: i64, due_at: i64) -> Result<bool, Error> {
+    let sql = "UPDATE verification_query SET state = CASE WHEN file = '' AND attempts > 0 THEN 'SENT' ELSE 'CREATED' END, file = '', \
+               fault = '', acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END, due_at = $4 \
+               WHERE request_no = $1 AND (provider || '') = $2 AND (state || '') IN ('CREATED', 'SENT', 'ACKED', 'EXPIRED') AND due_at <= $3 \
+               AND turn = (SELECT MAX(n.turn) FROM verification_query n WHERE n.request_no = $1 AND (n.provider || '') = $2) \
+               AND EXISTS (SELECT 1 FROM verification v WHERE v.request_no = $1 AND (v.state || '') IN ('OPEN', 'REPORTED'))";
+    Ok(tx.execute(sql, &[request_no.into(), provider.into(), now.into(), due_at.into()]).await? > 0)
+}
+
+/// Schedules a provider's open queries of a request for the next pass, except those that it has received since `sent_before`.
+/// Returns whether any will be sent.
+pub(crate) async fn schedule_reminder(tx: &mut Tx, request_no: &str, provider: &str, sent_before: i64) -> Result<bool, Error> {
     // Reset the state, because passes skip queries that a provider has already received by call or file.
     let sql = "UPDATE verification_query SET state = CASE WHEN file = '' THEN 'SENT' ELSE 'CREATED' END, file = '', \
                acked = CASE state WHEN 'ACKED' THEN 1 ELSE acked END \
-               WHERE request_no = $1 AND (state || '') IN ('SENT', 'ACKED') AND sent_at < $2 AND due_at > $3";
-    tx.execute(sql, &[request_no.into(), sent_before.into(), now.into()]).await?;
-    let sql =
-        "UPDATE verification_query SET next_at = $2 WHERE request_no = $1 AND (state || '') IN ('CREATED', 'SENT', 'ACKED')";
-    tx.execute(sql, &[request_no.into(), IMMEDIATELY.into()]).await
+               WHERE request_no = $1 AND (provider || '') = $2 AND (state || '') IN ('SENT', 'ACKED') AND sent_at < $3";
+    tx.execute(sql, &[request_no.into(), provider.into(), sent_before.into()]).await?;
+    let sql = "UPDATE verification_query SET next_at = $3 \
+               WHERE request_no = $1 AND (provider || '') = $2 AND (state || '') IN ('CREATED', 'SENT') AND file = ''";
+    Ok(tx.execute(sql, &[request_no.into(), provider.into(), IMMEDIATELY.into()]).await? > 0)
 }
 
 /// Returns the query numbers of up to `limit` of a provider's sent, unacknowledged queries that have a retry time, earliest

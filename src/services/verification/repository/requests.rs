@@ -192,7 +192,7 @@ pub(crate) async fn reopen_for_late_answers(tx: &mut Tx, request_numbers: &[Stri
 }
 
 /// Reopens the unclosed verification requests in `request_numbers` that have a report, and flags them for a new report because
-/// a provider corrected an answer.
+/// a provider corrected an answer or is asked again.
 pub(crate) async fn reopen_for_corrections(tx: &mut Tx, request_numbers: &[String]) -> Result<(), Error> {
     let sql = "UPDATE verification SET state = 'OPEN', appealed = 1 WHERE COALESCE(version > 0 AND state IN ('OPEN', 'REPORTED'), FALSE) \
                AND request_no IN (SELECT value ->> 0 FROM {rows})";

@@ -168,7 +168,7 @@ async fn a_rejected_answer_is_still_reported_after_a_reminder() {
     let (first, now) = (FakeProviders::new(&[("ABC", misspelt)]), clock::millis());
     pass(&fixture.verifications, &fixture.agreements, &first.providers(), now).await.unwrap();
     let mut tx = fixture.verifications.store.begin().await.unwrap();
-    outstanding::remind(&mut tx, "HD1", now + 1_800_000).await.unwrap();
+    outstanding::remind(&fixture.verifications, &mut tx, "HD1", &["ABC"], now + 1_800_000).await.unwrap();
     tx.commit().await.unwrap();
     let reminded = FakeProviders::new(&[("ABC", |_| Reply::Acknowledged)]);
     for later in [1_800_000, 3 * 3_600_000] {

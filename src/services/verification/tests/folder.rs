@@ -433,7 +433,7 @@ async fn queries_awaiting_a_call_move_to_files_with_their_bank() {
         pass(&fixture.verifications, &fixture.agreements, &fakes.providers(), clock::millis()).await.unwrap();
         if is_reminded {
             let mut tx = fixture.verifications.store.begin().await.unwrap();
-            outstanding::remind(&mut tx, "HD1", clock::millis() + 3_600_000).await.unwrap();
+            outstanding::remind(&fixture.verifications, &mut tx, "HD1", &["CITIC"], clock::millis() + 3_600_000).await.unwrap();
             tx.commit().await.unwrap();
         }
         assert_eq!([sent(&fixture).await, sent(&fixture).await], [1, 0], "{is_reminded}");
@@ -450,7 +450,7 @@ async fn a_query_already_in_a_file_is_not_migrated_or_reread() {
     begin(&fixture.verifications, &sample_request(json!({ "providers": ["CITIC"] })), "operator").await.unwrap();
     assert_eq!(sent(&fixture).await, 1);
     let mut tx = fixture.verifications.store.begin().await.unwrap();
-    outstanding::remind(&mut tx, "HD1", clock::millis()).await.unwrap();
+    outstanding::remind(&fixture.verifications, &mut tx, "HD1", &["CITIC"], clock::millis()).await.unwrap();
     tx.commit().await.unwrap();
     assert_eq!(sent(&fixture).await, 0);
     let rows = fixture.verifications.store.read("SELECT state, next_at FROM verification_query", &[]).await.unwrap();

@@ -178,19 +178,19 @@ async fn a_reminder_resends_acknowledged_queries_once() {
     authorisation::submit_synthetic(&fixture.verifications, &sample_authorisation(json!({}))).await.unwrap().unwrap();
     begin(&fixture.verifications, &sample_request(json!({})), "operator").await.unwrap();
     let (fakes, now) = (FakeProviders::new(&[("ICBC", later)]), clock::millis());
-    for (minutes, open, sent) in [(0, 17, 17), (30, 1, 18), (31, 1, 18)] {
+    for (minutes, asked, sent) in [(0, 1, 17), (30, 1, 18), (31, 0, 18), (180, 1, 19)] {
         let at = now + minutes * 60_000;
         let mut tx = fixture.verifications.store.begin().await.unwrap();
-        assert_eq!(outstanding::remind(&mut tx, "HD1", at).await.unwrap(), open);
+        assert_eq!(outstanding::remind(&fixture.verifications, &mut tx, "HD1", &["ICBC"], at).await.unwrap().len(), asked);
         tx.commit().await.unwrap();
         pass(&fixture.verifications, &fixture.agreements, &fakes.providers(), at).await.unwrap();
         assert_eq!(fakes.queries_sent(), sent, "{minutes}");
     }
     // A reminder after the authorisation has expired must not cancel acknowledged queries.
     fixture.verifications.store.write("UPDATE authorisation SET valid_to = '2017-06-30'", &[]).await.unwrap();
-    let at = now + 3_600_000;
+    let at = now + 4 * 3_600_000;
     let mut tx = fixture.verifications.store.begin().await.unwrap();
-    assert_eq!(outstanding::remind(&mut tx, "HD1", at).await.unwrap(), 0);
+    assert!(outstanding::remind(&fixture.verifications, &mut tx, "HD1", &["ICBC"], at).await.unwrap().is_empty());
     tx.commit().await.unwrap();
     assert_eq!(pass(&fixture.verifications, &fixture.agreements, &fakes.providers(), at).await.unwrap().cancelled, 0);
 }
