@@ -350,6 +350,8 @@ ingress:
   bodySize: 9m
   # -- Paths that lead to the API role, here and in `httpRoute`. The status page, `/metrics` and the console are none of them.
   apiPaths:
+    - /notices
+    - /portal
     - /soap
     - /v1/aid
     - /v1/answers

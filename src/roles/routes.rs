@@ -9,8 +9,9 @@ use runtime::Hub;
 /// Returns two HTTP routers: first one with all routes, then one with only the partner-facing routes. Both include `others`
 /// (mailboxes and the intake of pushed records), and they share each partner's rate limit.
 pub fn routes(hub: Arc<Hub>, others: Router) -> (Router, Router) {
-    let partners = api::partner_routes(Arc::clone(&hub)).merge(others);
-    let all = api::routes(Arc::clone(&hub)).merge(console::routes(hub)).merge(partners.clone());
+    let pages = console::routes(Arc::clone(&hub));
+    let partners = api::partner_routes(Arc::clone(&hub)).merge(others).merge(pages.outside);
+    let all = api::routes(hub).merge(pages.staff).merge(partners.clone());
     (with_fallbacks(all), with_fallbacks(partners))
 }
 

@@ -10,6 +10,7 @@ from render import SOURCES, of_kind, one, render
 Manifests = list[dict[str, Any]]
 PARTNERS, OFFICERS = "hub.civil-affairs.example", "console.civil-affairs.example"
 API = ("src/http/api/v1/*.rs", "src/http/api/soap/*.rs", "src/delivery/dispatcher/mailbox/routes.rs")
+PAGES = ("src/http/console/pages/portal/mod.rs", "src/http/console/pages/notices.rs")
 PUSH = ("src/ingest/sources/http_push/handler.rs",)
 
 
@@ -45,7 +46,7 @@ class Hosts(unittest.TestCase):
     def test_partners_reach_their_whole_api(self) -> None:
         self.assertGreater(len(routes(*API)), 40)
         for scenario in (*self.SCENARIOS, "tls"):
-            found = {route: service(render(scenario), PARTNERS, route) for route in routes(*API)}
+            found = {route: service(render(scenario), PARTNERS, route) for route in routes(*API, *PAGES)}
             self.assertEqual([route for route, name in found.items() if name != "api"], [], scenario)
 
     def test_no_prefix_has_a_dot(self) -> None:
@@ -60,14 +61,14 @@ class Hosts(unittest.TestCase):
             self.assertEqual({service(render(scenario), PARTNERS, route) for route in routes(*PUSH)}, {"intake"}, scenario)
 
     def test_partners_reach_nothing_else(self) -> None:
-        others = routes("src/http/api/**/*.rs", "src/http/console/**/*.rs") - routes(*API)
-        self.assertLessEqual({"/", "/metrics", "/readyz", "/v1/status", "/console", "/console/login"}, others)
+        others = routes("src/http/api/**/*.rs", "src/http/console/**/*.rs") - routes(*API, *PAGES)
+        self.assertLessEqual({"/", "/metrics", "/readyz", "/v1/status", "/console", "/console/login/oidc"}, others)
         for scenario in (*self.SCENARIOS, "tls", "sandbox"):
             host = next(host for host, path, _ in places(render(scenario)) if path == "/soap")
             self.assertEqual([route for route in sorted(others) if service(render(scenario), host, route)], [], scenario)
 
     def test_officers_reach_the_console_alone(self) -> None:
-        console = routes("src/http/console/**/*.rs")
+        console = routes("src/http/console/**/*.rs") - routes(*PAGES) - {"/"}
         self.assertGreater(len(console), 30)
         for scenario in self.SCENARIOS:
             reached = {r for r in routes("src/http/api/**/*.rs", "src/http/console/**/*.rs", *API, *PUSH) if service(render(scenario), OFFICERS, r)}

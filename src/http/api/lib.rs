@@ -16,7 +16,7 @@ use axum::Router;
 
 use runtime::Hub;
 
-/// Returns the routes of the status page and the health probes.
+/// Returns the routes of the status and the health probes.
 pub fn routes(hub: Arc<Hub>) -> Router {
     status::routes(Arc::clone(&hub)).merge(probes::routes(hub))
 }

@@ -23,6 +23,8 @@ pub enum Role {
     Security,
     /// Do everything, unless duties are separated.
     Administrator,
+    /// Use one partner's portal, and nothing else.
+    Partner,
 }
 
 /// A permission that a console page or action requires.
@@ -38,6 +40,7 @@ pub enum Permission {
 }
 
 impl Role {
+    /// The roles of the department's own staff.
     pub const ALL: [Self; 6] = [Self::Viewer, Self::Operator, Self::Reviewer, Self::Auditor, Self::Security, Self::Administrator];
 
     pub fn as_str(self) -> &'static str {
@@ -48,23 +51,24 @@ impl Role {
             Self::Auditor => "auditor",
             Self::Security => "security",
             Self::Administrator => "administrator",
+            Self::Partner => "partner",
         }
     }
 
-    /// Returns the role with this name, if there is one.
+    /// Returns the staff role with this name, if there is one.
     pub fn named(text: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|role| role.as_str() == text)
     }
 
     /// Parses a stored role name. An unknown name, written by a newer version, gets the least privileged role.
     pub fn parse(text: &str) -> Self {
-        Self::named(text).unwrap_or(Self::Viewer)
+        if text == Self::Partner.as_str() { Self::Partner } else { Self::named(text).unwrap_or(Self::Viewer) }
     }
 
     pub fn may(self, permission: Permission) -> bool {
         match self {
             Self::Administrator => true,
-            Self::Viewer => false,
+            Self::Viewer | Self::Partner => false,
             Self::Operator => matches!(permission, Permission::Replay | Permission::Inspect),
             Self::Reviewer => matches!(permission, Permission::Decide | Permission::Unmask),
             Self::Auditor => matches!(permission, Permission::Audit | Permission::Unmask),

@@ -40,10 +40,63 @@ pub struct NewAccount<'a> {
 /// # Errors
 /// The name, division or password is invalid, the name is taken, or the database failed.
 pub async fn add(store: &Store, keys: &Keys, new: &NewAccount<'_>, by: &str) -> Result<String, Fault> {
+    let (role, division) = (staff_role(new.role)?, division_prefix(new.division)?);
+    create(store, keys, &NewAccount { role, division, ..*new }, "", by).await
+}
+
+/// Creates an account for the portal of the partner with the slug `partner`, and returns its TOTP secret in base32.
+///
+/// # Errors
+/// The name or password is invalid, the name is taken, or the database failed.
+pub async fn add_for_partner(
+    store: &Store,
+    keys: &Keys,
+    name: &str,
+    partner: &str,
+    password: &str,
+    by: &str,
+) -> Result<String, Fault> {
+    create(store, keys, &NewAccount { name, role: Role::Partner, division: NO_DIVISION, password }, partner, by).await
+}
+
+/// The division of partner accounts. No division code starts with it.
+const NO_DIVISION: &str = "-";
+const MAX_DISPLAY_NAME_CHARS: usize = 40;
+
+fn staff_role(role: Role) -> Result<Role, Fault> {
+    let fault = || Fault::new(BAD_ACCOUNT, "the role `partner` needs a partner instead of a division");
+    if role == Role::Partner {
+        Err(fault().hint("use `civilhub console user add --role partner --partner SLUG`"))
+    } else {
+        Ok(role)
+    }
+}
+
+/// Checks the length of a user's own name.
+///
+/// # Errors
+/// The name is too long.
+pub fn check_display_name(display_name: &str) -> Result<(), Fault> {
+    let fault = || {
+        Fault::new(BAD_ACCOUNT, "the display name is too long").expected(format!("at most {MAX_DISPLAY_NAME_CHARS} characters"))
+    };
+    if display_name.chars().count() > MAX_DISPLAY_NAME_CHARS { Err(fault()) } else { Ok(()) }
+}
+
+/// Sets the user's own name, which pages show beside the login name.
+///
+/// # Errors
+/// The name is too long, the account does not exist, or the database failed.
+pub async fn rename(store: &Store, keys: &Keys, name: &str, display_name: &str, by: &str) -> Result<(), Fault> {
+    check_display_name(display_name)?;
+    changed(change_with_audit(store, keys, name, AccountChange::Rename { display_name }, by).await)
+}
+
+async fn create(store: &Store, keys: &Keys, new: &NewAccount<'_>, partner: &str, by: &str) -> Result<String, Fault> {
     check_name(new.name)?;
-    let division = division_prefix(new.division)?;
-    let (stored, secret) = (hash_password(new.password)? + password::INITIAL_PASSWORD_SUFFIX, totp::secret());
-    let change = AccountChange::Add { role: new.role, division, password: stored, totp: keys.seal(&secret), at: clock::millis() };
+    let (password, secret) = (hash_password(new.password)? + password::INITIAL_PASSWORD_SUFFIX, totp::secret());
+    let (role, division) = (new.role, new.division);
+    let change = AccountChange::Add { role, division, partner, password, totp: keys.seal(&secret), at: clock::millis() };
     match change_with_audit(store, keys, new.name, change, by).await.map_err(|error| error.fault())? {
         0 => Err(Fault::new(WRONG_ACCOUNT, "an account with this name already exists")
             .hint("`civilhub console user reset` sets a new password, and `assign` a new role or division")),
@@ -68,6 +121,13 @@ pub fn authenticator(name: &str, secret: &str) -> String {
     format!("otpauth://totp/civilhub:{name}?secret={secret}&issuer=civilhub")
 }
 
+/// Draws the QR code of an `otpauth://` URL with block characters, for a terminal with a dark background.
+pub fn terminal_qr_code(url: &str) -> Option<String> {
+    use qrcode::render::unicode::Dense1x2;
+    let code = qrcode::QrCode::new(url).ok()?;
+    Some(code.render::<Dense1x2>().dark_color(Dense1x2::Light).light_color(Dense1x2::Dark).build())
+}
+
 /// Disables an account and ends its sessions.
 ///
 /// # Errors
@@ -90,7 +150,7 @@ pub async fn enable(store: &Store, keys: &Keys, name: &str, by: &str) -> Result<
 /// # Errors
 /// The local account or the division does not exist, or the database failed.
 pub async fn assign(store: &Store, keys: &Keys, name: &str, role: Role, division: &str, by: &str) -> Result<(), Fault> {
-    let division = division_prefix(division)?;
+    let (role, division) = (staff_role(role)?, division_prefix(division)?);
     changed(change_with_audit(store, keys, name, AccountChange::Assign { role, division }, by).await)
 }
 
@@ -130,6 +190,7 @@ async fn change_with_audit(
         AccountChange::Enable => ("enable", false),
         AccountChange::Assign { .. } => ("assign", true),
         AccountChange::Bind { .. } => ("bind", true),
+        AccountChange::Rename { .. } => ("rename", false),
     };
     let mut tx = store.begin().await?;
     let Some(grant) = accounts::apply(&mut tx, name, change).await? else { return Ok(0) };

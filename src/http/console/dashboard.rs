@@ -9,11 +9,12 @@ use std::{
 use super::{
     Console,
     pickup_status::{self, PickupStatus},
-    repository::approvals,
+    repository::{accounts, approvals},
     viewer::{PendingCounts, Viewer},
 };
 use adapter::repository::polling::{self, LatestPoll};
 use db::Store;
+use dispatcher::repository::attempts::{self, Attempts};
 use model::clock;
 use runtime::monitor::throughput::{self, CounterSample, QueueStats, ThroughputReport};
 use versions::{
@@ -53,6 +54,9 @@ pub(super) struct DashboardSnapshot {
     pub pickups: BTreeMap<String, PickupStatus>,
     /// Number of requests that are waiting for approval by a second person.
     pub requests: i64,
+    /// The last failed attempt of each receiver that has accepted nothing since.
+    pub failures: BTreeMap<String, Attempts>,
+    pub display_names: Arc<BTreeMap<String, String>>,
 }
 
 impl DashboardSnapshot {
@@ -150,6 +154,9 @@ impl Console {
         };
         let now = throughput::take_sample(store, previous.as_ref()).await?;
         let report = throughput::compare(previous.as_ref().unwrap_or(&now), &now);
+        let waiting = report.queues.iter().filter(|queue| queue.messages > 0);
+        let waiting: Vec<&str> = waiting.filter_map(|queue| queue.queue.strip_prefix("deliver.")).collect();
+        let failures = if waiting.is_empty() { BTreeMap::new() } else { attempts::current_failures(store, &waiting).await? };
         let snapshot = Arc::new(DashboardSnapshot {
             at: clock::millis(),
             throughput: report,
@@ -158,6 +165,8 @@ impl Console {
             open: if throughput::is_fresh(clock::millis(), open.at, open.took) { open } else { count_open_work(store).await? },
             pickups: pickup_status::all(store).await?,
             requests: approvals::count_open(store).await?,
+            failures,
+            display_names: Arc::new(accounts::display_names(store).await?),
         });
         let mut cache = self.dashboard.lock().unwrap_or_else(PoisonError::into_inner);
         (cache.last, cache.snapshot) = (Some(now), Some(Arc::clone(&snapshot)));
@@ -177,6 +186,7 @@ impl Console {
         let snapshot = self.dashboard_snapshot().await?;
         let cached = &snapshot.open.sums;
         if filter.leads
+            || filter.raised.is_some()
             || !filter.division.is_empty()
             || cached.iter().map(|sum| sum.alerts).sum::<i64>() < CACHED_COUNT_THRESHOLD
         {
@@ -192,7 +202,8 @@ impl Console {
         let snapshot = self.dashboard_snapshot().await?;
         let is_unfiltered = (filter.state.as_str(), filter.rule.as_str(), filter.division.as_str()) == ("open", "", "");
         let cached = &snapshot.open.alerts;
-        let is_large = is_unfiltered && !filter.leads && cached.values().sum::<i64>() >= CACHED_COUNT_THRESHOLD;
+        let is_large =
+            is_unfiltered && !filter.leads && filter.raised.is_none() && cached.values().sum::<i64>() >= CACHED_COUNT_THRESHOLD;
         Ok(is_large.then(|| cached.iter().map(|(division, count)| (division.clone(), *count)).collect()))
     }
 

@@ -3,6 +3,7 @@
 
 use super::{i18n::Lang, record_fields::field_name};
 use api::v1::chinese;
+use dispatcher::repository::attempts::Attempts;
 use errors::{Code, Fault};
 use model::schema::DatasetSchema;
 
@@ -59,7 +60,7 @@ pub(super) fn advice(lang: Lang, code: &str) -> String {
     text.to_owned()
 }
 
-/// Formats an error for display: in Chinese as its title, field, row, column and code, and in English as the original message
+/// Formats an error for display: in Chinese as its title, field, HTTP status, file, row, column and code, and in English as the original message
 /// with the file name masked. `schema` supplies the field's display name.
 pub(super) fn describe_error(lang: Lang, schema: Option<&DatasetSchema>, fault: &Fault) -> String {
     if lang == Lang::En {
@@ -73,6 +74,12 @@ pub(super) fn describe_error(lang: Lang, schema: Option<&DatasetSchema>, fault: 
         let plain: Vec<&str> = pointer.split('/').map(|part| if part.parse::<usize>().is_ok() { "*" } else { part }).collect();
         text.push_str(&format!("：{}", field_name(lang, schema, &plain.join("/"))));
     }
+    if let Some(status) = http_status(&fault.message) {
+        text.push_str(&format!("（HTTP {status}）"));
+    }
+    if let Some(file) = &fault.place.file {
+        text.push_str(&format!("（文件 {}）", mask_file_name(file)));
+    }
     if let Some(row) = fault.place.row {
         text.push_str(&format!("（第 {row} 行）"));
     }
@@ -80,6 +87,17 @@ pub(super) fn describe_error(lang: Lang, schema: Option<&DatasetSchema>, fault: 
         text.push_str(&format!("（列：{column}）"));
     }
     format!("{text}（{code}）")
+}
+
+/// Returns the HTTP status that an error message names, as in `(status 401)`.
+fn http_status(message: &str) -> Option<u16> {
+    message.split_once("status ")?.1.get(..3)?.parse().ok()
+}
+
+/// Describes a delivery's last failed attempt.
+pub(super) fn describe_attempt(lang: Lang, attempts: &Attempts) -> String {
+    let code = serde_json::from_value(attempts.code.as_str().into()).unwrap_or(db::FAILED);
+    describe_error(lang, None, &Fault::new(code, attempts.message.as_str()))
 }
 
 /// Masks the non-ASCII parts of a file name, because clerks name correction files after the citizen. Dates and county codes

@@ -76,7 +76,7 @@ fn xlsx(table: &Table) -> Result<Vec<u8>, XlsxError> {
     for (column, head) in (0_u16..).zip(&table.heads) {
         sheet.write_string_with_format(0, column, head, &bold)?;
     }
-    for (line, row) in (1_u32..).zip(&table.rows) {
+    for (line, row) in (1_u32..).zip(table.rows_with_total()) {
         for (column, cell) in (0_u16..).zip(row) {
             write(sheet, line, column, cell, &plain)?;
         }
@@ -113,7 +113,7 @@ fn page_workbook(page: &Page) -> Result<Vec<u8>, XlsxError> {
                 for (column, name) in (0_u16..).zip(&table.heads) {
                     sheet.write_string_with_format(line, column, name, &head)?;
                 }
-                for row in &table.rows {
+                for row in table.rows_with_total() {
                     line += 1;
                     for (column, one) in (0_u16..).zip(row) {
                         write(sheet, line, column, one, &cell)?;
@@ -158,7 +158,7 @@ fn csv(table: &Table) -> String {
         out.push_str("\r\n");
     };
     line(&mut table.heads.iter().map(|head| (head.clone(), false)));
-    for row in &table.rows {
+    for row in table.rows_with_total() {
         line(&mut row.iter().map(|cell| {
             let number = number(cell).is_some();
             (if number { cell.text.replace(',', "") } else { cell.text.clone() }, number)

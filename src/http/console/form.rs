@@ -1,6 +1,6 @@
-//! Form parsing and CSRF protection. A form that changes data must come from a page of the same session.
+//! CSRF protection. A form that changes data must come from a page of the same session.
 
-use std::{borrow::Cow, collections::BTreeMap, sync::Arc};
+use std::sync::Arc;
 
 use axum::{
     body::Bytes,
@@ -10,46 +10,9 @@ use axum::{
 };
 use subtle::ConstantTimeEq;
 
-use super::{Console, FOREIGN_FORM, NO_REASON, typed_input::normalize_input, view, viewer::Viewer};
+pub(super) use super::fields::Fields;
+use super::{Console, FOREIGN_FORM, view, viewer::Viewer};
 use errors::Fault;
-
-/// The parsed fields of a form or a query string.
-#[derive(Debug, Default)]
-pub(super) struct Fields(BTreeMap<String, String>);
-
-impl Fields {
-    pub fn parse(bytes: &[u8]) -> Self {
-        let field = |(name, value): (Cow<'_, str>, Cow<'_, str>)| {
-            // Passwords are not trimmed.
-            let value =
-                if ["password", "old", "new", "again"].contains(&&*name) { value.into_owned() } else { value.trim().to_owned() };
-            (name.into_owned(), value)
-        };
-        Self(url::form_urlencoded::parse(bytes).map(field).collect())
-    }
-
-    /// Returns a field's value, or an empty string if it is missing.
-    pub fn get(&self, name: &str) -> &str {
-        self.0.get(name).map_or("", String::as_str)
-    }
-
-    /// Returns a field's value if it is not empty.
-    pub fn non_empty(&self, name: &str) -> Option<String> {
-        Some(self.get(name)).filter(|text| !text.is_empty()).map(str::to_owned)
-    }
-
-    /// Returns the justification that the user typed in the `reason` field for the audit log. Fails if it has fewer than four
-    /// visible characters.
-    pub fn reason(&self) -> Result<&str, Fault> {
-        let reason = self.get("reason");
-        if normalize_input(reason).chars().count() < 4 {
-            return Err(
-                Fault::new(NO_REASON, "this action needs a reason").expected("at least four characters, for the audit log")
-            );
-        }
-        Ok(reason)
-    }
-}
 
 /// Extractor for a submitted form that passed the CSRF checks: the logged-in user and the fields.
 pub(super) struct SubmittedForm {
@@ -98,7 +61,7 @@ mod tests {
         assert_eq!(Fields::parse(b"password=+a+b+").get("password"), " a b ");
         assert_eq!(Fields::parse(b"new=+a+b+").get("new"), " a b ", "not trimmed, because the next login sends it untrimmed");
         for form in ["reason=abc", "reason=a++b", "reason=\u{200b}\u{200b}\u{200b}\u{200b}"] {
-            assert_eq!(Fields::parse(form.as_bytes()).reason().map(|_| ()).unwrap_err().code, NO_REASON);
+            assert_eq!(Fields::parse(form.as_bytes()).reason().map(|_| ()).unwrap_err().code, crate::NO_REASON);
         }
     }
 

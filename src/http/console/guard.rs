@@ -46,9 +46,9 @@ impl Console {
         limiter.check().map_err(|_| rate_limit_error())
     }
 
-    /// Counts one login attempt against the rate limit shared by all accounts, and fails if the limit is exceeded.
-    pub(super) fn admit_login(&self) -> Result<(), Fault> {
-        self.logins.check().map_err(|_| rate_limit_error())
+    /// Counts one login attempt against the rate limit shared by all accounts of the site `base`, and fails if the limit is exceeded.
+    pub(super) fn admit_login(&self, base: &str) -> Result<(), Fault> {
+        if base == super::site::PORTAL { &self.portal_logins } else { &self.logins }.check().map_err(|_| rate_limit_error())
     }
 }
 
@@ -91,7 +91,7 @@ pub(super) fn secure(headers: &HeaderMap, by_tls: bool) -> &'static str {
 /// the origin and keeps the cookie.
 pub(super) fn drops_cookies(headers: &HeaderMap) -> bool {
     let from = headers.get(header::REFERER).and_then(|value| url::Url::parse(value.to_str().ok()?).ok());
-    let plain = from.is_some_and(|from| from.scheme() == "http" && from.path() == "/console/login");
+    let plain = from.is_some_and(|from| from.scheme() == "http" && matches!(from.path(), "/console/login" | "/portal/login"));
     plain && !secure(headers, false).is_empty() && !headers.contains_key("sec-fetch-site")
 }
 

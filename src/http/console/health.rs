@@ -13,7 +13,10 @@ use adapter::{
 };
 use control::Pause;
 use model::{
-    agreements::partner::{Endpoint, Partner},
+    agreements::{
+        agreement::Agreement,
+        partner::{Endpoint, Partner},
+    },
     clock,
 };
 use runtime::monitor::throughput::{QueueStats, SystemStats};
@@ -21,6 +24,8 @@ use runtime::monitor::throughput::{QueueStats, SystemStats};
 /// Age of the oldest queued message, in seconds, that causes a warning. `TOO_OLD_SECONDS` causes an error.
 const OLD_SECONDS: i64 = 300;
 const TOO_OLD_SECONDS: i64 = 3600;
+/// Number of failed attempts of one delivery that causes an error. Fewer cause a warning.
+const FAILED_ATTEMPTS: i64 = 3;
 /// Age of an unfetched delivery, in seconds, that causes a warning.
 const UNFETCHED_WARN_SECONDS: i64 = 86_400;
 /// Share of dead-lettered records, in thousandths, that causes a warning. `DEAD_LETTER_MIN_COUNT` is the minimum count at which the share is
@@ -112,13 +117,47 @@ fn reason(text: &str) -> String {
     error_text::title(Lang::Zh, code.unwrap_or("CH-2001"))
 }
 
-/// Returns the health of deliveries to a partner, judged by whether they are paused, the age of the oldest queued message, dead
-/// letters, and deliveries that the partner has not fetched.
+/// Returns the health of a partner: the worse of its deliveries and its agreements.
 pub(super) fn receiver(lang: Lang, partner: &Partner, snapshot: &DashboardSnapshot) -> HealthReport {
+    let deliveries = deliveries(lang, partner, snapshot);
+    let Some(last_day) = lapsed_agreements(partner).map(|agreement| agreement.valid_to).max() else { return deliveries };
+    let (count, day) = (lapsed_agreements(partner).count(), clock::iso_date(last_day));
+    let text = lang.pick(
+        format!("{count} 份共享协议已于 {day} 到期，相关数据已停止提供"),
+        format!("{count} agreements expired by {day}, so their data is withheld"),
+    );
+    match deliveries.health {
+        Health::Bad | Health::Warn => {
+            HealthReport::new(deliveries.health, format!("{}{}{text}", deliveries.reason, lang.t("；", "; ")))
+        }
+        _ => HealthReport::new(Health::Warn, text),
+    }
+}
+
+/// Returns a partner's expired agreements that no valid agreement on the same dataset and purpose has replaced.
+pub(super) fn lapsed_agreements(partner: &Partner) -> impl Iterator<Item = &Agreement> {
+    let today = clock::today();
+    let is_replaced = move |old: &Agreement| {
+        partner.agreements.iter().any(|new| new.is_valid(today) && (&new.dataset, &new.purpose) == (&old.dataset, &old.purpose))
+    };
+    partner.agreements.iter().filter(move |agreement| agreement.valid_to < today && !is_replaced(agreement))
+}
+
+/// Returns the health of deliveries to a partner, judged by whether they are paused or failing, the age of the oldest queued message, dead
+/// letters, and deliveries that the partner has not fetched.
+fn deliveries(lang: Lang, partner: &Partner, snapshot: &DashboardSnapshot) -> HealthReport {
     let pickup = snapshot.pickups.get(&partner.slug).copied().unwrap_or_default();
     let Some(queue) = snapshot.queue(&partner.slug) else { return HealthReport::default() };
     if let Some(pause) = &queue.paused {
         return paused(lang, pause);
+    }
+    if let Some(failure) = snapshot.failures.get(&partner.slug) {
+        let (error, count, waiting) = (error_text::describe_attempt(lang, failure), failure.count, thousands(queue.messages));
+        let text = lang.pick(
+            format!("推送失败：{error}。已尝试 {count} 次，{waiting} 条在排队"),
+            format!("deliveries fail: {error}. {count} attempts, {waiting} waiting"),
+        );
+        return HealthReport::new(if count < FAILED_ATTEMPTS { Health::Warn } else { Health::Bad }, text);
     }
     let age = queue_age(lang, queue);
     if age.health < Health::NotConnected {
@@ -132,7 +171,8 @@ pub(super) fn receiver(lang: Lang, partner: &Partner, snapshot: &DashboardSnapsh
         };
         return HealthReport::new(Health::Warn, text);
     }
-    let pulls = partner.query.is_none() && matches!(partner.endpoint(), Endpoint::None | Endpoint::Mailbox | Endpoint::Files);
+    let pulls =
+        partner.query.is_none() && matches!(partner.configured_endpoint, Endpoint::None | Endpoint::Mailbox | Endpoint::Files);
     let unfetched_seconds = (clock::millis() - pickup.since) / 1000;
     match pickup.waiting {
         1.. if !pickup.has_fetched => HealthReport::new(Health::NotConnected, pickup.text(lang)),

@@ -17,6 +17,11 @@ impl Lang {
         }
     }
 
+    /// Like [`Self::t`], for texts with values in them.
+    pub fn pick(self, zh: String, en: String) -> String {
+        if self == Self::Zh { zh } else { en }
+    }
+
     /// Returns the value for the HTML `lang` attribute.
     pub fn tag(self) -> &'static str {
         self.t("zh-CN", "en")
@@ -78,7 +83,7 @@ const LABELS: &[(&str, &str)] = &[
     ("deliver", "推送"),
     ("open", "待处理"),
     ("closed", "已办结"),
-    ("suppressed", "已忽略"),
+    ("suppressed", "误报"),
     ("gone", "已自动解除"),
     ("high", "高"),
     ("medium", "中"),
@@ -90,6 +95,7 @@ const LABELS: &[(&str, &str)] = &[
     ("auditor", "审计员"),
     ("security", "安全管理员"),
     ("administrator", "管理员"),
+    ("partner", "对接单位"),
     ("merged", "合并人员"),
     ("split", "拆分人员"),
     ("undone", "撤销合并或拆分"),
@@ -100,6 +106,8 @@ const LABELS: &[(&str, &str)] = &[
     ("citizen", "服务对象档案"),
     ("masked", "服务对象档案（脱敏）"),
     ("claim", "更正申请"),
+    ("alert", "监管预警"),
+    ("verification", "核对报告"),
     ("appeal", "核对申诉"),
     ("lists", "灾情台账"),
     ("queue", "队列中的消息"),

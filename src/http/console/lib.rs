@@ -1,4 +1,4 @@
-//! The web console for officers and operators.
+//! The web console for officers and operators, the partner portal, the public notices and the status page.
 //!
 //! Pages are rendered on the server and need no JavaScript. They call the same functions as the CLI, so no logic is
 //! duplicated. Personal data is masked. Unmasking needs a role and a reason, and is written to the audit log before the
@@ -6,31 +6,38 @@
 
 mod access;
 pub mod account;
+mod assets;
 mod assign_division;
 mod dashboard;
 mod error_text;
 mod export;
+mod fields;
 mod form;
+mod form_errors;
 mod guard;
 mod health;
 mod help;
 mod i18n;
 mod login_log;
 mod masked;
+mod months;
 mod names;
 mod pages;
 mod parts;
 mod password;
 mod pickup_status;
 mod provisioning;
+mod receivers;
 mod record_fields;
 mod repository;
 mod search;
 mod session;
+mod site;
 mod table_params;
 mod tables;
 mod totp;
 mod typed_input;
+mod unmask_grant;
 mod verdict;
 mod view;
 mod viewer;
@@ -44,7 +51,7 @@ use std::{
 use governor::DefaultDirectRateLimiter;
 
 pub use auth::role::{BAD_ACCOUNT, Role};
-pub use pages::routes;
+pub use pages::{Routes, routes};
 
 use auth::oidc;
 use errors::{Code, Fault};
@@ -72,6 +79,9 @@ pub const PERSONAL_SEARCH: Code = Code::new(8309);
 /// Error code: the account does not exist, or its name is already taken.
 pub const WRONG_ACCOUNT: Code = Code::new(8311);
 
+/// Error code: a form lacks a choice, or the action does not apply to the chosen items.
+pub const INVALID_CHOICE: Code = Code::new(8317);
+
 /// The state shared by all console pages.
 pub struct Console {
     pub(crate) hub: Arc<Hub>,
@@ -82,6 +92,8 @@ pub struct Console {
     provider: Option<oidc::Provider>,
     limits: moka::sync::Cache<String, Arc<DefaultDirectRateLimiter>>,
     logins: DefaultDirectRateLimiter,
+    /// The portal has its own limit, so that partners cannot keep officers from logging in.
+    portal_logins: DefaultDirectRateLimiter,
     /// Limits password verification to one at a time, because each hash takes 19 MiB.
     password_permits: tokio::sync::Semaphore,
     /// Lock that serializes writes to the console's ledger chain.
@@ -109,6 +121,7 @@ impl Console {
             dashboard_accessed: Arc::default(),
             limits: moka::sync::Cache::builder().max_capacity(10_000).time_to_idle(Duration::from_secs(600)).build(),
             logins: guard::limiter(guard::LOGINS_PER_SECOND, guard::LOGIN_BURST),
+            portal_logins: guard::limiter(guard::LOGINS_PER_SECOND, guard::LOGIN_BURST),
             password_permits: tokio::sync::Semaphore::new(1),
             ledger_lock: tokio::sync::Mutex::default(),
             doctor_lock: tokio::sync::Mutex::default(),

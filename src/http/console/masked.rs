@@ -1,5 +1,5 @@
 //! Masks record values for users who have not given a reason to see them. Values that cannot be personal data are shown, and
-//! others reveal at most their length.
+//! all others are replaced by a placeholder.
 //!
 //! A field may contain the wrong data, such as a name in place of a division. A low sensitivity in the schema is therefore
 //! not enough. The value must also have a restricted form: a code, an amount, a date or a small number.
@@ -11,6 +11,9 @@ use model::{
     china::{codes, key::without_birth_date, resident_id::has_identity_number},
     schema::{DatasetSchema, Field, Kind},
 };
+
+/// The placeholder for a masked value.
+pub(super) const MASK: &str = "***";
 
 /// The highest sensitivity level that is shown unmasked (internal).
 const MAX_SHOWN_SENSITIVITY: u8 = 1;
@@ -30,19 +33,7 @@ pub(super) fn value(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, v
     if let Some(field) = field.filter(|field| is_shown(field, &text)) {
         return code_name(lang, &field.kind, without_birth_date(&text));
     }
-    mask_text(lang, field.map(|field| &field.kind), &text)
-}
-
-/// Returns the placeholder for a masked value, such as `*** (5 characters)`. The length helps debugging. It is omitted where it
-/// would reveal the value: for a code, a boolean, or an enum value such as `abandoned`.
-fn mask_text(lang: Lang, kind: Option<&Kind>, text: &str) -> String {
-    if matches!(kind, Some(Kind::Code(_))) || dead_letters::is_choice(text) {
-        return "***".to_owned();
-    }
-    match lang {
-        Lang::Zh => format!("***（{} 字）", text.chars().count()),
-        Lang::En => format!("*** ({} characters)", text.chars().count()),
-    }
+    MASK.to_owned()
 }
 
 /// Returns whether a field's value may be shown unmasked: low-sensitivity codes, dates and booleans, amounts and measures, and
@@ -88,9 +79,20 @@ pub(super) fn open(lang: Lang, kind: &Kind, value: &Value) -> String {
 /// Replaces a code list value by its Chinese name, if the field's `kind` is a code list and the page is Chinese. Returns `text`
 /// unchanged otherwise.
 pub(super) fn code_name(lang: Lang, kind: &Kind, text: String) -> String {
-    let Kind::Code(list) = kind else { return text };
+    let Kind::Code(list) = kind else { return readable(lang, kind, text) };
     let entry = codes::CodeLists::embedded().get(list).and_then(|list| list.find(&text));
     entry.filter(|_| lang == Lang::Zh).map_or_else(|| text.clone(), |entry| entry.zh.clone())
+}
+
+/// Writes a timestamp or the status of an allowance as people do. Other values stay as they are.
+fn readable(lang: Lang, kind: &Kind, text: String) -> String {
+    match (kind, text.as_str()) {
+        (Kind::DateTime, _) if text.ends_with("+08:00") => text.get(..16).unwrap_or(&text).replace('T', " "),
+        (Kind::String, "active") => lang.t("享受中", "active").to_owned(),
+        (Kind::String, "suspended") => lang.t("已暂停", "suspended").to_owned(),
+        (Kind::String, "ended") => lang.t("已终止", "ended").to_owned(),
+        _ => text,
+    }
 }
 
 /// Returns whether the JSON pointer `pointer` may be shown unmasked, since a field name can itself be personal data. It may if
@@ -181,7 +183,7 @@ mod tests {
 
     #[test]
     fn without_a_schema_nothing_is_shown() {
-        assert_eq!(value(Lang::En, None, "/amount", &Value::from("1.00")), "*** (4 characters)");
+        assert_eq!(value(Lang::En, None, "/amount", &Value::from("1.00")), "***");
     }
 
     /// A length of nine would reveal `abandoned`, and a length of four `true`.
@@ -190,8 +192,6 @@ mod tests {
         for choice in [Value::from("abandoned"), Value::from("welfare-home"), Value::from(true), Value::from(false)] {
             assert_eq!(value(Lang::Zh, None, "/source", &choice), "***");
         }
-        assert_eq!(mask_text(Lang::En, Some(&Kind::Code("sex".into())), "1"), "***");
-        assert_eq!(mask_text(Lang::En, Some(&Kind::String), "22017119700101005"), "*** (17 characters)");
     }
 
     /// An unmasked file must also show booleans, such as whether a divorce was cancelled.

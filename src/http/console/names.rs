@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 
 use super::{Console, i18n::Lang, view::Cell};
+use model::china::codes::CodeLists;
 
 /// Chinese names of the hub's internal source systems.
-const INTERNAL_SYSTEMS: [(&str, &str); 5] = [
+const INTERNAL_SYSTEMS: [(&str, &str); 6] = [
+    ("sandbox", "联调环境"),
     ("backfill", "历史数据补发"),
     ("person-index", "人员索引"),
     ("settlement", "医疗救助结算"),
@@ -103,6 +105,27 @@ fn find(list: &[(&str, &'static str)], slug: &str) -> Option<&'static str> {
     list.iter().find(|(key, _)| *key == slug).map(|(_, zh)| *zh)
 }
 
+/// Returns the references under which a source system may know the person who filed the application `number`.
+pub(super) fn references_of_application(number: &str) -> [String; 6] {
+    ["accept", "apply", "order", "request", "rescue", "subsidy"].map(|kind| format!("{kind}:{number}"))
+}
+
+/// Returns the name of `code` in a code list, or the code itself if the list lacks it.
+pub(super) fn code(lang: Lang, list: &str, code: &str) -> String {
+    let entry = CodeLists::embedded().get(list).and_then(|list| list.find(code));
+    entry.map_or(code, |entry| lang.t(&entry.zh, if entry.en.is_empty() { &entry.zh } else { &entry.en })).to_owned()
+}
+
+/// Returns the name of a schema's sensitivity level.
+pub(super) fn sensitivity(lang: Lang, level: u8) -> &'static str {
+    match level {
+        0 => lang.t("公开", "public"),
+        1 => lang.t("内部", "internal"),
+        2 => lang.t("个人信息", "personal"),
+        _ => lang.t("敏感个人信息", "sensitive"),
+    }
+}
+
 /// Returns the display name of the purpose for which an agreement shares data, such as `payroll`: its Chinese name, or the slug
 /// in English.
 pub(super) fn purpose(lang: Lang, slug: &str) -> String {
@@ -161,7 +184,13 @@ impl Console {
 
     pub(super) fn system(&self, lang: Lang, slug: &str) -> String {
         let name = self.hub.adapters.iter().find(|spec| spec.slug.as_str() == slug).map(|spec| spec.name.as_str());
-        lang.t(name.or_else(|| find(&INTERNAL_SYSTEMS, slug)).unwrap_or("其他系统"), slug).to_owned()
+        let name =
+            name.or_else(|| find(&INTERNAL_SYSTEMS, slug)).or_else(|| Some(self.hub.agreements.partner(slug)?.name.as_str()));
+        // A retired system has no name any more, and its slug tells it from other retired ones.
+        lang.pick(
+            name.map_or_else(|| if slug.is_empty() { String::new() } else { format!("未登记的系统（{slug}）") }, str::to_owned),
+            slug.to_owned(),
+        )
     }
 
     /// Returns a table cell with the name of the source system or partner `slug` that a record came from, linked to its console
@@ -182,7 +211,8 @@ impl Console {
     }
 
     pub(super) fn dataset(&self, lang: Lang, slug: &str) -> String {
-        let title = self.hub.registry.latest(&slug.into()).map_or("其他数据", |schema| schema.title.as_str());
+        let other = if slug == redelivery::test_event::DATASET { "测试事件" } else { "其他数据" };
+        let title = self.hub.registry.latest(&slug.into()).map_or(other, |schema| schema.title.as_str());
         lang.t(if slug.is_empty() { "" } else { title }, slug).to_owned()
     }
 
@@ -222,6 +252,14 @@ impl Console {
         let _ = self.rule(lang, "");
         let ids = self.rules.get().into_iter().flat_map(BTreeMap::keys).map(String::as_str);
         ids.chain(BUILT_IN_ALERTS.map(|(id, _)| id)).filter(|id| has(&self.rule(lang, id))).map(str::to_owned).collect()
+    }
+
+    /// Returns the IDs and names of the rules that give leads, or else of those that give alerts.
+    pub(super) fn rule_choices(&self, lang: Lang, leads: bool) -> Vec<(String, String)> {
+        let rules = self.hub.policies.rules.as_deref().unwrap_or_default().iter().map(|rule| &rule.definition);
+        let ids = rules.filter(|rule| (rule.severity == supervision::rule::Severity::Lead) == leads).map(|rule| rule.id.as_str());
+        let built_in = BUILT_IN_ALERTS.map(|(id, _)| id).into_iter().filter(|_| !leads);
+        ids.chain(built_in).map(|id| (id.to_owned(), self.rule(lang, id))).collect()
     }
 
     /// Returns the display name of a queue.

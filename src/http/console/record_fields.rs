@@ -12,6 +12,11 @@ pub(super) fn field_name(lang: Lang, schema: Option<&DatasetSchema>, pointer: &s
     zh.map_or_else(|| pointer.trim_start_matches('/').to_owned(), |field| field.name_zh.clone())
 }
 
+/// Converts a field's JSON pointer to the path that agreements use, such as `members.name`.
+pub(super) fn dotted_path(pointer: &str) -> String {
+    pointer.trim_start_matches('/').replace("/*", "").replace('/', ".")
+}
+
 /// Calls `each` for every non-null leaf value with its JSON pointer. List items share the segment `*`.
 pub(super) fn leaves(value: &Value, pointer: &str, each: &mut dyn FnMut(&str, &Value)) {
     match value {

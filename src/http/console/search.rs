@@ -10,6 +10,7 @@ use super::{
     Console,
     access::{refuse_personal, shown_key},
     pickup_status,
+    receivers::{self, ReceiverState},
     typed_input::normalize_input,
     viewer::Viewer,
 };
@@ -51,8 +52,7 @@ pub(super) struct Hit {
     /// The latest processing step, with its time in `at`. Data accesses and identity reviews do not count as steps.
     pub last: String,
     pub at: i64,
-    /// The IDs of the record's deliveries to all receivers.
-    deliveries: Vec<String>,
+    pub receivers: Vec<ReceiverState>,
 }
 
 /// The ledger entry kinds that describe a record's processing state.
@@ -68,9 +68,6 @@ const STEPS: [Kind; 10] = [
     Kind::Replayed,
     Kind::Discarded,
 ];
-/// The display state of a delivery that its receiver has not fetched yet.
-pub(super) const AWAITING_PICKUP: &str = "lying";
-
 /// Returns the event `subject` values to search for, given a record's `key` in its source system. That is the key itself, or
 /// its keyed hash if it contains a resident ID number. A key of 64 hex digits may already be such a hash, so it is also
 /// returned unchanged.
@@ -112,31 +109,29 @@ fn newest_first(mut hits: Vec<Hit>) -> Vec<Hit> {
     hits
 }
 
-/// Derives each event's latest processing step from the audit log rows `lines`, keyed by event ID. An event does not count as
-/// delivered while any partner has yet to fetch it.
+/// Derives each event's latest processing step and its state at each receiver from the audit log rows `lines`, by event ID.
 async fn processing_states(store: &Store, lines: Vec<LedgerRow>) -> Result<BTreeMap<String, Hit>, db::Error> {
-    let mut states: BTreeMap<String, Hit> = BTreeMap::new();
-    for line in lines.into_iter().filter(|line| STEPS.iter().any(|kind| line.is(*kind))) {
-        let body = line.body_json();
-        let hit = states.entry(line.event_id).or_default();
-        (hit.last, hit.at, hit.dataset) = (line.kind, line.at, line.dataset);
-        let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
-        if hit.last == Kind::Received.as_str() {
+    let lines: Vec<_> =
+        lines.iter().filter(|line| STEPS.iter().any(|kind| line.is(*kind))).map(|line| (line, line.body_json())).collect();
+    let mut events: BTreeMap<&str, (Hit, Vec<receivers::Entry<'_>>)> = BTreeMap::new();
+    for (line, body) in &lines {
+        let (hit, entries) = events.entry(&line.event_id).or_default();
+        (hit.last, hit.at, hit.dataset) = (line.kind.clone(), line.at, line.dataset.clone());
+        if line.is(Kind::Received) {
+            let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
             (hit.division, hit.subject) = (text("division"), text("subject"));
         }
-        if hit.last == Kind::Delivered.as_str() {
-            hit.deliveries.push(text("delivery"));
-        }
+        entries.push((&line.kind, line.at, body));
     }
+    let with_receivers = |(event, (hit, entries)): (&str, (Hit, Vec<_>))| {
+        (event.to_owned(), Hit { receivers: receivers::states(&entries), ..hit })
+    };
+    let mut hits: BTreeMap<String, Hit> = events.into_iter().map(with_receivers).collect();
     let deliveries: Vec<String> =
-        states.values().filter(|hit| hit.last == Kind::Delivered.as_str()).flat_map(|hit| hit.deliveries.clone()).collect();
+        hits.values().flat_map(|hit| &hit.receivers).map(|receiver| receiver.delivery.clone()).collect();
     let unfetched = pickup_status::unfetched(store, deliveries.iter().map(String::as_str)).await?;
-    for hit in states.values_mut() {
-        if hit.deliveries.iter().any(|id| unfetched.contains_key(id)) {
-            AWAITING_PICKUP.clone_into(&mut hit.last);
-        }
-    }
-    Ok(states)
+    hits.values_mut().for_each(|hit| receivers::mark_unfetched(&mut hit.receivers, &unfetched));
+    Ok(hits)
 }
 
 /// Returns search results for the source records that make up the citizen's service request `id`, which has no console page of
@@ -205,6 +200,7 @@ impl Console {
         for hit in &mut hits {
             let Some(states) = states.get(&hit.event_id) else { continue };
             (hit.last, hit.at, hit.division) = (states.last.clone(), states.at, states.division.clone());
+            hit.receivers.clone_from(&states.receivers);
             if hit.subject.is_empty() {
                 (hit.dataset, hit.subject) = (states.dataset.clone(), states.subject.clone());
             }
@@ -317,28 +313,5 @@ mod tests {
         let hits = [("a", 1), ("b", 2), ("a", 3)].map(|(id, at)| Hit { event_id: id.to_owned(), at, ..Hit::default() });
         let listed: Vec<i64> = newest_first(hits.into()).iter().map(|hit| hit.at).collect();
         assert_eq!(listed, [3, 2]);
-    }
-
-    /// A later receipt from the lake must not mark the record as delivered.
-    #[tokio::test]
-    async fn a_record_waits_while_any_receiver_has_not_fetched_it() {
-        let folder = tempfile::tempdir().unwrap();
-        let store = Store::scratch(folder.path()).await.unwrap();
-        let sql = "INSERT INTO mailbox (partner, cursor, delivery_id, size, body, at) VALUES ('bank', 1, 'b1', 5, 'x', 10)";
-        store.write(sql, &[]).await.unwrap();
-        let delivered = |(event, delivery): (&str, &str)| LedgerRow {
-            chain: String::new(),
-            seq: 0,
-            at: 0,
-            kind: Kind::Delivered.as_str().to_owned(),
-            event_id: event.to_owned(),
-            system: String::new(),
-            bookdate: String::new(),
-            dataset: String::new(),
-            body: serde_json::json!({ "delivery": delivery }).to_string(),
-            hash: String::new(),
-        };
-        let states = processing_states(&store, [("a", "b1"), ("a", "l1"), ("b", "l2")].map(delivered).into()).await.unwrap();
-        assert_eq!([states["a"].last.as_str(), states["b"].last.as_str()], [AWAITING_PICKUP, "delivered"]);
     }
 }

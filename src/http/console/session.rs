@@ -15,11 +15,15 @@ use super::{
     Console,
     guard::cookie,
     repository::accounts::{self, NewSession, Session},
+    site,
     table_params::TableParams,
-    view,
-    viewer::{PASSWORD, Viewer},
+    unmask_grant, view,
+    viewer::{FLASH, Viewer},
 };
-use auth::oidc::random_token;
+use auth::{
+    oidc::random_token,
+    role::{Permission, Role},
+};
 use db::{Error, Store};
 use model::clock;
 
@@ -40,7 +44,9 @@ impl FromRequestParts<Arc<Console>> for Viewer {
         let Some(token) = cookie(&parts.headers, COOKIE).filter(|token| token.len() == 64) else { return Err(to_login(parts)) };
         let id = hash(token);
         match find(&console.hub.store, &id).await {
-            Ok(Some(Session { name, role, division, csrf, has_initial_password, .. })) => {
+            // A partner sees nothing of the console, and staff have no partner whose portal they could see.
+            Ok(Some(session)) if (session.role == Role::Partner) != anonymous.is_in_portal() => Err(to_login(parts)),
+            Ok(Some(Session { name, role, division, csrf, has_initial_password, partner, .. })) => {
                 let table_params = TableParams::parse(parts.uri.query().unwrap_or_default(), &console.hub.keys);
                 let separate_duties = console.hub.config.console.separate_duties;
                 let mut viewer = Self {
@@ -52,13 +58,23 @@ impl FromRequestParts<Arc<Console>> for Viewer {
                     csrf,
                     session: id,
                     table_params,
+                    partner,
                     ..anonymous
                 };
                 if viewer.is_blocked_from(parts.uri.path()) {
-                    return Err((StatusCode::SEE_OTHER, [(header::LOCATION, PASSWORD)]).into_response());
+                    return Err(
+                        (StatusCode::SEE_OTHER, [(header::LOCATION, format!("{}/password", viewer.base()))]).into_response()
+                    );
                 }
                 if let Ok(snapshot) = console.dashboard_snapshot().await {
                     viewer.waits = snapshot.open.waits(&viewer);
+                    viewer.display_names = Arc::clone(&snapshot.display_names);
+                }
+                if viewer.is_get {
+                    let open = |message: &str| String::from_utf8(hex::decode(message).ok()?).ok();
+                    viewer.flash = cookie(&parts.headers, FLASH).and_then(open).unwrap_or_default();
+                    let reason = unmask_grant::reason(&console.hub.keys, &viewer.session, &viewer.path);
+                    viewer.unmask_reason = reason.filter(|_| viewer.may(Permission::Unmask));
                 }
                 console.admit(&viewer.session).map_err(|fault| view::fault(&viewer, &fault))?;
                 Ok(viewer)
@@ -78,11 +94,12 @@ fn to_login(parts: &Parts) -> Response {
 /// Builds the login URL that returns to `page` afterwards. `sent` says that the request was a form submission, so the login
 /// page tells the user that it was not saved.
 fn login_for(page: &str, sent: bool) -> String {
-    if page == "/console/login" || page == "/console" {
-        return "/console/login".to_owned();
+    let base = site::base_of(page);
+    if matches!(page.strip_prefix(base), Some("" | "/login")) {
+        return format!("{base}/login");
     }
     let page: String = url::form_urlencoded::byte_serialize(page.as_bytes()).collect();
-    format!("/console/login?page={page}{}", if sent { "&lost=1" } else { "" })
+    format!("{base}/login?page={page}{}", if sent { "&lost=1" } else { "" })
 }
 
 fn hash(token: &str) -> String {
@@ -143,7 +160,7 @@ mod tests {
             let token = begin(&store, "li.wei", "", String::new()).await.unwrap();
             let has_initial_password = find(&store, &hash(&token)).await.unwrap().unwrap().has_initial_password;
             let viewer = Viewer { separate_duties, has_initial_password, ..Viewer::anonymous(&parts) };
-            ["/console/citizens", PASSWORD, "/console/logout"].map(|path| viewer.is_blocked_from(path))
+            ["/console/citizens", "/console/password", "/console/logout"].map(|path| viewer.is_blocked_from(path))
         };
         let new = account::NewAccount { name: "li.wei", role: Role::Auditor, division: "220000", password: initial };
         account::add(&store, &keys, &new, "zhao").await.unwrap();

@@ -24,6 +24,11 @@ pub(super) fn encrypt_search_term(keys: &Keys, term: &str) -> String {
     }
 }
 
+/// Decrypts a search term from a URL. Any other text gives an empty term.
+pub(super) fn decrypt_search_term(keys: &Keys, text: &str) -> String {
+    Cipher::new(&keys.aes).open(SEARCH_TERM_CONTEXT, text).and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default()
+}
+
 /// The table parameters of a URL, which apply to one table of the page.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct TableParams {
@@ -46,10 +51,7 @@ impl TableParams {
                 "by" => params.column = value.parse().ok(),
                 "down" => params.descending = value == "1",
                 "at" => params.page = value.parse().unwrap_or_default(),
-                "find" => {
-                    let term = Cipher::new(&keys.aes).open(SEARCH_TERM_CONTEXT, &value);
-                    params.find = term.and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default();
-                }
+                "find" => params.find = decrypt_search_term(keys, &value),
                 "as" => params.export = value.into_owned(),
                 _ => {}
             }

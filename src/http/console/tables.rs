@@ -7,7 +7,7 @@ use axum::response::Response;
 use super::{
     export::{self, parse_number},
     i18n::Lang,
-    parts::{Cell, Part, Table, TableControls, thousands},
+    parts::{Cell, OFFICER, Part, Table, TableControls, thousands},
     table_params::{MAX_EXPORT_ROWS, ROWS, TableParams, with_table_params},
     typed_input::normalize_input,
     viewer::Viewer,
@@ -19,8 +19,9 @@ const SEARCH_THRESHOLD: usize = 8;
 /// Applies the sorting, search and paging in the viewer's URL to the tables among a page's `parts`. Returns the CSV or XLSX
 /// download if an export was requested, and otherwise `None`. Does nothing for a POST request.
 pub(super) fn arrange(viewer: &Viewer, parts: &mut [Part]) -> Option<Response> {
-    // A POST response has no URL that table links could reload.
-    if !viewer.is_get {
+    name_officers(viewer, parts);
+    // A POST response has no URL that table links could reload, and unmasked values are never exported.
+    if !viewer.is_get || viewer.unmask_reason.is_some() {
         return None;
     }
     let tables = parts.iter_mut().filter_map(|part| if let Part::Table(table) = part { Some(table) } else { None });
@@ -35,10 +36,13 @@ pub(super) fn arrange(viewer: &Viewer, parts: &mut [Part]) -> Option<Response> {
                 if params.descending { order.reverse() } else { order }
             });
         }
-        let has_search = table.of.unwrap_or(table.rows.len()) > SEARCH_THRESHOLD || !params.find.is_empty();
+        let is_searchable = !table.is_filtered || !table.finds.is_empty();
+        let has_search = is_searchable && (table.of.unwrap_or(table.rows.len()) > SEARCH_THRESHOLD || !params.find.is_empty());
         if !params.find.is_empty() && has_all_rows && !table.is_filtered {
-            let find = normalize_input(&params.find).to_lowercase();
-            table.rows.retain(|row| row.iter().any(|cell| normalize_input(&cell.text).to_lowercase().contains(&find)));
+            let words: Vec<String> = params.find.split_whitespace().map(|word| normalize_input(word).to_lowercase()).collect();
+            let has = |row: &[Cell], word: &str| row.iter().any(|cell| normalize_input(&cell.text).to_lowercase().contains(word));
+            table.rows.retain(|row| words.iter().all(|word| has(row, word)));
+            table.total.clear();
         }
         if !params.export.is_empty() {
             return Some(export::table(table, &params.export));
@@ -46,6 +50,20 @@ pub(super) fn arrange(viewer: &Viewer, parts: &mut [Part]) -> Option<Response> {
         tools(viewer, table, params, has_search);
     }
     None
+}
+
+/// Adds each officer's own name to the cells that hold a login name.
+fn name_officers(viewer: &Viewer, parts: &mut [Part]) {
+    for part in parts {
+        let cells: Vec<&mut Cell> = match part {
+            Part::Table(table) => table.rows.iter_mut().flatten().collect(),
+            Part::Pairs { rows, .. } => rows.iter_mut().map(|(_, cell)| cell).collect(),
+            _ => continue,
+        };
+        for cell in cells.into_iter().filter(|cell| cell.look == OFFICER) {
+            *cell = viewer.officer(&cell.text).into();
+        }
+    }
 }
 
 /// Attaches the sorting, paging and export links to a table, and keeps only the rows of the requested page. `has_search` says

@@ -8,36 +8,39 @@ use std::borrow::Borrow;
 use askama::Template;
 use axum::{
     http::{HeaderValue, StatusCode, header},
-    response::{IntoResponse, Response},
+    response::{IntoResponse, Redirect, Response},
 };
 
 pub(super) use super::parts::{
-    Bar, Button, Card, Cell, ComparisonCard, Curve, Dot, Edge, Form, Health, Input, Node, Page, Part, Step, Table, Tile,
-    WorkCard, thousands,
+    Bar, BarChart, Button, Card, Cell, ComparisonCard, Curve, Dot, Edge, Form, Health, Input, Node, Page, Part, Rendered, Step,
+    Table, Tile, WorkCard, thousands,
 };
 pub(super) use errors::chinese_message;
+#[cfg(test)]
 pub(super) use menu::ENTRIES;
 
 use super::{
     error_text, help,
     i18n::{Lang, localized_term},
     tables,
-    viewer::Viewer,
+    viewer::{FLASH, Viewer},
 };
 use ::errors::Fault;
 use errors::status;
-use menu::{Group, groups, is_under_entry};
+use menu::{Group, groups};
 use model::clock;
 
 #[derive(Template)]
-#[template(path = "console.html")]
+#[template(path = "layout.html")]
 struct PageTemplate<'a> {
     lang: Lang,
     page: &'a Page,
     groups: Vec<Group>,
     viewer: &'a Viewer,
-    role: String,
-    place: String,
+    /// The user's name, role and division.
+    identity: String,
+    /// The labels and links that lead from the menu to this page.
+    breadcrumbs: Vec<(&'a str, &'a str)>,
     /// The page's path without its query, for the auto-refresh switch.
     path: &'a str,
     /// The page's help text.
@@ -55,44 +58,77 @@ pub(super) fn show(viewer: &Viewer, page: Result<Page, Fault>) -> Response {
     match page {
         Ok(mut page) => match tables::arrange(viewer, &mut page.parts) {
             Some(file) => file,
-            None => render(viewer, &page, StatusCode::OK),
+            None => render(viewer, page, StatusCode::OK),
         },
         Err(error) => fault(viewer, &error),
     }
 }
 
-/// Renders an error as a page, with its code and a matching HTTP status.
-pub(super) fn fault(viewer: &Viewer, fault: &Fault) -> Response {
-    let lang = viewer.lang;
-    let page = Page::new(lang.t("操作未完成", "The action failed")).note(
-        "bad",
-        chinese_message(lang, fault)
-            .map_or_else(|| error_text::describe_error(lang, None, fault), |text| format!("{text}（{}）", fault.code)),
-    );
-    render(viewer, &page, status(fault))
+/// Responds to an action: redirects to a page that shows a message, or shows the error.
+pub(super) fn after_action(viewer: &Viewer, result: Result<(String, String), Fault>) -> Response {
+    match result {
+        Ok((page, message)) => ([(header::SET_COOKIE, flash_cookie(viewer, &message))], Redirect::to(&page)).into_response(),
+        Err(error) => fault(viewer, &error),
+    }
 }
 
-pub(super) fn render(viewer: &Viewer, page: &Page, status: StatusCode) -> Response {
-    let lang = viewer.lang;
-    let place = match viewer.division.as_str() {
-        "" => lang.t("全省", "the province").to_owned(),
-        digits => division_name(digits),
-    };
+/// Returns the cookie that carries `message` to the next page. An empty message deletes the cookie.
+fn flash_cookie(viewer: &Viewer, message: &str) -> String {
+    let seconds = if message.is_empty() { 0 } else { 30 };
+    format!("{FLASH}={}; Path={}; HttpOnly; SameSite=Strict; Max-Age={seconds}", hex::encode(message), viewer.base())
+}
+
+/// Marks an error page whose message may be shown at the submitted form instead.
+#[derive(Clone)]
+pub(super) struct FormError(pub String);
+
+/// Returns the message for an error, with its code.
+pub(super) fn error_message(lang: Lang, fault: &Fault) -> String {
+    chinese_message(lang, fault)
+        .map_or_else(|| error_text::describe_error(lang, None, fault), |text| format!("{text}（{}）", fault.code))
+}
+
+/// Renders an error as a page, with its code and a matching HTTP status.
+pub(super) fn fault(viewer: &Viewer, fault: &Fault) -> Response {
+    let (lang, message) = (viewer.lang, error_message(viewer.lang, fault));
+    let page = Page::new(lang.t("操作未完成", "The action failed")).note("bad", message.as_str());
+    let mut response = render(viewer, page, status(fault));
+    // Another site must not be able to fill in a form for the user.
+    if fault.code != super::FOREIGN_FORM {
+        response.extensions_mut().insert(FormError(message));
+    }
+    response
+}
+
+fn identity(viewer: &Viewer) -> String {
+    let name = viewer.display_names.get(&viewer.name).unwrap_or(&viewer.name);
+    let role = localized_term(viewer.lang, viewer.role.as_str());
+    match viewer.division.as_str() {
+        _ if viewer.is_in_portal() => format!("{name} · {role}"),
+        "" => format!("{name} · {role} · {}", viewer.lang.t("全省", "the province")),
+        digits => format!("{name} · {role} · {}", division_name(digits)),
+    }
+}
+
+pub(super) fn render(viewer: &Viewer, mut page: Page, status: StatusCode) -> Response {
+    if let Some(rejected) = &viewer.rejected_form {
+        page.restore(rejected);
+    }
+    let (lang, page, groups) = (viewer.lang, &page, groups(viewer));
     let path = viewer.path.split('?').next().unwrap_or_default();
-    let entry = ENTRIES.iter().flat_map(|(.., entries)| *entries).find(|(entry, ..)| is_under_entry(path, entry));
-    let help = entry.filter(|_| !viewer.name.is_empty()).map_or("", |(_, name, ..)| help::page_help(lang, name));
-    let sheet = PageTemplate {
-        path,
-        lang,
-        page,
-        groups: groups(viewer),
-        viewer,
-        role: localized_term(lang, viewer.role.as_str()),
-        place,
-        help,
+    let here = groups.iter().find_map(|group| Some((group.name, group.entries.iter().find(|entry| entry.here)?)));
+    let help = here.map_or("", |(_, entry)| help::page_help(lang, entry.chinese_label));
+    let breadcrumbs = match here {
+        Some((group, entry)) if entry.path == path && entry.label == page.title => vec![(group, ""), (entry.label, "")],
+        Some((group, entry)) => vec![(group, ""), (entry.label, entry.path), (page.title.as_str(), "")],
+        None => Vec::new(),
     };
+    let sheet = PageTemplate { path, lang, page, groups, viewer, identity: identity(viewer), breadcrumbs, help };
     let Ok(html) = sheet.render() else { return server::cancel_safe::internal_error_response() };
     let mut response = (status, [(header::CONTENT_TYPE, "text/html; charset=utf-8")], html).into_response();
+    if !viewer.flash.is_empty() {
+        response = ([(header::SET_COOKIE, flash_cookie(viewer, ""))], response).into_response();
+    }
     // Use the `Refresh` header for reloading and forwarding, since pages have no scripts.
     let onward = page.forward_to.as_ref().and_then(|url| HeaderValue::from_str(&format!("0; url={url}")).ok());
     if let Some(refresh) = onward.or_else(|| page.again.map(HeaderValue::from)) {

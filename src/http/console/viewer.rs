@@ -1,15 +1,17 @@
 //! The user who requested a page, with their permissions, division and language.
 
+use std::{collections::BTreeMap, sync::Arc};
+
 use axum::http::{Method, request::Parts};
 
-use super::{FORBIDDEN, guard::cookie, i18n::Lang, table_params::TableParams};
+use super::{FORBIDDEN, fields::RejectedForm, guard::cookie, i18n::Lang, site, table_params::TableParams};
 use auth::role::{Permission, Role};
 use errors::Fault;
 
 /// Name of the language cookie.
 pub(super) const LANGUAGE: &str = "civilhub_lang";
-/// Path of the page on which users change their password.
-pub(super) const PASSWORD: &str = "/console/password";
+/// Name of the cookie that carries the message about an action to the next page.
+pub(super) const FLASH: &str = "civilhub_message";
 
 /// The user who requested a page, with the context needed to render it.
 #[derive(Debug, Clone)]
@@ -34,6 +36,16 @@ pub(super) struct Viewer {
     pub table_params: TableParams,
     /// Counts of pending work, for the menu.
     pub waits: PendingCounts,
+    /// The slug of the partner whose portal this account opens. It is empty for staff.
+    pub partner: String,
+    /// The officers' own names, by login name.
+    pub display_names: Arc<BTreeMap<String, String>>,
+    /// The message about the user's last action, or empty.
+    pub flash: String,
+    /// The form of this page that the user has just submitted in vain.
+    pub rejected_form: Option<Arc<RejectedForm>>,
+    /// The reason for which this page is unmasked. The page must write the access to the audit log.
+    pub unmask_reason: Option<String>,
 }
 
 /// Counts of pending work items by kind, within the viewer's division.
@@ -65,6 +77,30 @@ impl Viewer {
             is_get: parts.method == Method::GET,
             table_params: TableParams::default(),
             waits: PendingCounts::default(),
+            partner: String::new(),
+            display_names: Arc::default(),
+            flash: String::new(),
+            rejected_form: parts.extensions.get().cloned(),
+            unmask_reason: None,
+        }
+    }
+
+    /// Returns the path prefix of the site that the user is on.
+    pub fn base(&self) -> &'static str {
+        site::base_of(&self.path)
+    }
+
+    pub fn is_in_portal(&self) -> bool {
+        self.base() == site::PORTAL
+    }
+
+    /// Returns how pages name the user with this login name, or an actor in the audit log that is not a user.
+    pub fn officer(&self, login: &str) -> String {
+        match (self.display_names.get(login), login) {
+            (Some(name), _) => format!("{name}（{login}）"),
+            (None, "the hub") => self.lang.t("平台自动", login).to_owned(),
+            (None, "unknown") => self.lang.t("命令行", "command line").to_owned(),
+            (None, _) => login.to_owned(),
         }
     }
 
@@ -76,7 +112,7 @@ impl Viewer {
 
     /// Returns whether `path` is blocked until the user changes the password.
     pub fn is_blocked_from(&self, path: &str) -> bool {
-        self.must_change_password() && !matches!(path, PASSWORD | "/console/logout")
+        self.must_change_password() && !matches!(path.strip_prefix(self.base()), Some("/password" | "/logout"))
     }
 
     /// Returns whether the user may see data of `division`. Data without a division is visible only to province-wide
@@ -115,10 +151,12 @@ impl Viewer {
 pub(super) fn page_of(path: &str) -> &str {
     match path {
         "/console/logout" => "/console/login",
+        "/portal/logout" => "/portal/login",
+        "/portal/filter" => "/portal",
         "/console/requests" => "/console/failures",
-        "/console/find" | "/console/filter" => "/console",
+        "/console/find" | "/console/filter" | "/console/unmask" => "/console",
         _ if path.starts_with("/console/sights") || path.starts_with("/console/failures/") => "/console/failures",
-        _ => path.strip_suffix("/unmask").unwrap_or(path),
+        _ => path,
     }
 }
 
@@ -132,7 +170,6 @@ mod tests {
             ("/console/sights/1", "/console/failures"),
             ("/console/failures/replay", "/console/failures"),
             ("/console/requests", "/console/failures"),
-            ("/console/reviews/1/unmask", "/console/reviews/1"),
             ("/console/records/1", "/console/records/1"),
             ("/console/logout", "/console/login"),
         ] {

@@ -141,6 +141,16 @@ impl StoreIndex {
     /// county.
     pub const MAX_NAMESAKES: i64 = 1_000;
 
+    /// Finds the persons whom a source system knows under a reference. `references` holds pairs of system and reference.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn by_references(&self, references: &[(&str, String)]) -> Result<Vec<PersonKey>, Error> {
+        let ids: Vec<String> =
+            references.iter().map(|(system, reference)| self.context.keys.reference_id(system, reference)).collect();
+        repository::keys_by_reference_ids(&self.store, &ids).await
+    }
+
     /// Returns the keys of the persons with this name whose resident ID number ends in the four characters `last`. Indexes
     /// recent changes first, so that an officer who has just seen a record finds its person.
     ///

@@ -15,8 +15,8 @@ use super::{
     manual::SplitResult,
     remark::{NUMBER_EMPTIED, OTHER_NAME, TWO_NUMBERS},
 };
-use crate::repository::{self, ReviewFilter, ReviewOrder};
-use db::Error;
+use crate::repository::{self, Reader, ReviewFilter, ReviewOrder};
+use db::{Error, Tx};
 use errors::{Code, Fault};
 use model::event::PersonKey;
 
@@ -136,6 +136,16 @@ impl ReviewTask {
         }
     }
 
+    /// Returns whether the task was answered with "different persons" and that answer can be undone. Answers that also moved an ID
+    /// number or a record cannot.
+    pub fn can_be_reopened(&self) -> bool {
+        self.decision == "rejected"
+            && !self.is_about_one()
+            && !self.is_claim()
+            && !self.is_renumbering()
+            && !self.is_number_cleared()
+    }
+
     /// Returns whether the task is about a single person and not a pair.
     pub fn is_about_one(&self) -> bool {
         self.person_key == self.other_key
@@ -169,6 +179,22 @@ impl StoreIndex {
     /// The database failed.
     pub async fn oldest_reviews_in(&self, division: &str, limit: i64) -> Result<Vec<ReviewTask>, Error> {
         self.ranked_by_stake(&ReviewFilter { order: ReviewOrder::Oldest, candidates: limit, ..by_score(division, limit) }).await
+    }
+
+    /// Undoes the answer "different persons", so that the task is open again.
+    ///
+    /// # Errors
+    /// The task does not exist or has another answer, or the database failed.
+    pub async fn reopen_review(&self, tx: &mut Tx, id: &str) -> Result<ReviewTask, Fault> {
+        let failed = |error: Error| error.fault();
+        repository::lock_and_increment(tx).await.map_err(failed)?;
+        let item = repository::review(Reader::Tx(tx), id).await.map_err(failed)?.map(ReviewTask::of).ok_or_else(no_review)?;
+        if !item.can_be_reopened() {
+            return Err(Fault::new(DECIDED, "the review task was not answered with \"different persons\""));
+        }
+        repository::reopen_rejected_review(tx, id, &item.person_key, &item.other_key).await.map_err(failed)?;
+        versions::facts::mark_due(tx, [&item.person_key, &item.other_key].into_iter().collect()).await.map_err(failed)?;
+        Ok(item)
     }
 
     async fn ranked_by_stake(&self, filter: &ReviewFilter<'_>) -> Result<Vec<ReviewTask>, Error> {

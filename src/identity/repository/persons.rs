@@ -671,6 +671,12 @@ pub(crate) async fn profiles_by_name_hash(store: &Store, hash: &str, limit: i64)
     store.read(sql, &[hash.into(), limit.into()]).await.map(all)
 }
 
+/// Returns the persons of the source records with these IDs.
+pub(crate) async fn keys_by_reference_ids(store: &Store, ids: &[String]) -> Result<Vec<PersonKey>, Error> {
+    let sql = "SELECT DISTINCT person_key FROM source_record WHERE reference_id IN (SELECT value ->> 0 FROM {rows})";
+    Ok(store.read(sql, &[db::Arg::rows(ids)]).await?.iter().map(|row| row.str(0).into()).collect())
+}
+
 /// Returns the keys of up to `limit` persons who are listed under `hash` in the name search index, sorted by key.
 pub(crate) async fn keys_by_name_hash(store: &Store, hash: &str, limit: i64) -> Result<Vec<PersonKey>, Error> {
     let sql = "SELECT person_key FROM person_find WHERE hash = $1 ORDER BY person_key LIMIT $2";

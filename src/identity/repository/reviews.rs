@@ -650,6 +650,14 @@ pub(crate) async fn lift_cannot_links(tx: &mut Tx, one: &PersonKey, other: &Pers
     tx.execute(&sql, &[one.as_str().into(), other.as_str().into(), now.into()]).await.map(drop)
 }
 
+/// Reopens a task that was answered with "different persons", and deletes the mark that the answer set.
+pub(crate) async fn reopen_rejected_review(tx: &mut Tx, id: &str, one: &PersonKey, other: &PersonKey) -> Result<(), Error> {
+    let sql = "UPDATE review_item SET state = 'open', decision = '', note = '', closed_at = 0 WHERE id = $1";
+    tx.execute(sql, &[id.into()]).await?;
+    let sql = format!("DELETE FROM cannot_link WHERE reason = 'review' AND {}", pair());
+    tx.execute(&sql, &[one.as_str().into(), other.as_str().into()]).await.map(drop)
+}
+
 /// The `cannot_link` reason for two persons whose merge was undone.
 pub(crate) const UNDONE: &str = "undone";
 

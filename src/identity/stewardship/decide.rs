@@ -77,6 +77,18 @@ impl StewardshipService {
         Ok(undone)
     }
 
+    /// Undoes the answer "different persons" to a review task, which is then open again.
+    ///
+    /// # Errors
+    /// The task has another answer, the reason is missing, or the database failed.
+    pub async fn reopen_review(&self, id: &str, reason: &str) -> Result<(), Fault> {
+        let mut tx = self.begin(reason).await?;
+        let item = self.index.reopen_review(&mut tx, id).await?;
+        let persons = [&item.person_key, &item.other_key];
+        let body = json!({"decision": "review-reopened", "review": id, "persons": persons, "reason": redact_numbers(reason)});
+        self.commit(tx, &[entry(decision_id("reopen", &[id]), body)]).await
+    }
+
     /// Returns the operator's reason for a manual merge or split from the audit log. The reason also names its author. Returns
     /// `None` for an automatic change.
     ///

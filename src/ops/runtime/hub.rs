@@ -57,6 +57,8 @@ pub struct Hub {
     pub file: Option<PathBuf>,
     /// The sandbox controls for simulated events. Only `partner sandbox` sets them.
     pub sandbox: OnceLock<Sandbox>,
+    /// The secret of the link that opens the console without a login. Only `civilhub demo` sets it.
+    pub demo_token: OnceLock<String>,
 }
 
 impl Hub {
@@ -134,6 +136,7 @@ impl Hub {
             process,
             file: file.map(Path::to_owned),
             sandbox: OnceLock::new(),
+            demo_token: OnceLock::new(),
         }))
     }
 }
@@ -226,6 +229,7 @@ impl Hub {
             process: self.process.clone(),
             file: self.file.clone(),
             sandbox: OnceLock::new(),
+            demo_token: OnceLock::new(),
         }
     }
 

@@ -25,7 +25,11 @@ pub(crate) struct HourlyTotals {
 /// newest one at or before `baseline_hour` and all later ones stay. Both parameters are hours since 1970.
 pub(crate) async fn record_hourly_totals(store: &Store, hour: i64, baseline_hour: i64) -> Result<(), Error> {
     let mut tx = store.begin().await?;
-    // Store the very first snapshot under the previous hour, so that earlier traffic is not attributed to this one.
+    // A new hub starts from zero, so that its first hour includes everything that it has received.
+    let sql = "INSERT INTO hourly (hour, came, went) SELECT CAST($1 AS BIGINT) - 1, 0, 0 WHERE NOT EXISTS (SELECT 1 FROM hourly) \
+               AND NOT EXISTS (SELECT 1 FROM handed_over WHERE bookdate < $2) ON CONFLICT DO NOTHING";
+    tx.execute(sql, &[hour.into(), model::clock::iso_date(model::clock::today()).into()]).await?;
+    // An older hub stores its first snapshot under the previous hour, so that earlier traffic is not attributed to this one.
     let sql = format!(
         "INSERT INTO hourly (hour, came, went) SELECT CAST($1 AS BIGINT) - CASE WHEN EXISTS (SELECT 1 FROM hourly) THEN 0 ELSE 1 END, \
          {COUNTERS} WHERE true ON CONFLICT (hour) DO UPDATE SET came = excluded.came, went = excluded.went"
@@ -75,4 +79,33 @@ pub(crate) async fn take_unrouted(tx: &mut Tx, limit: i64) -> Result<Vec<String>
     let mut rows = tx.read(sql, &[limit.into()]).await?;
     rows.sort_by_key(|row| row.int(0));
     Ok(rows.iter().map(|row| row.text(1)).collect())
+}
+
+/// Replaces the hourly snapshots before `hour`, starting with the oldest, by these percentages of the current totals.
+pub(crate) async fn replace_hourly_totals(store: &Store, hour: i64, percentages: &[i64]) -> Result<(), Error> {
+    let rows = db::Arg::rows(percentages.iter().rev().zip(1_i64..).map(|(percent, hours_ago)| (hour - hours_ago, percent)));
+    let sql = format!(
+        "WITH totals (came, went) AS (SELECT {COUNTERS}) INSERT INTO hourly (hour, came, went) \
+         SELECT CAST(value ->> 0 AS BIGINT), totals.came * CAST(value ->> 1 AS BIGINT) / 100, \
+         totals.went * CAST(value ->> 1 AS BIGINT) / 100 FROM {{rows}} CROSS JOIN totals WHERE true \
+         ON CONFLICT (hour) DO UPDATE SET came = excluded.came, went = excluded.went"
+    );
+    store.write(&sql, &[rows]).await.map(drop)
+}
+
+/// Stores the current number of queued messages under `minute` unless it is zero, and deletes the samples before `oldest`.
+pub(crate) async fn record_backlog(store: &Store, minute: i64, oldest: i64) -> Result<(), Error> {
+    let mut tx = store.begin().await?;
+    let sql = "INSERT INTO backlog_sample (minute, messages) SELECT CAST($1 AS BIGINT), messages \
+               FROM (SELECT CAST(SUM(messages) AS BIGINT) AS messages FROM queue_depth) AS total WHERE messages > 0 \
+               ON CONFLICT (minute) DO UPDATE SET messages = excluded.messages";
+    tx.execute(sql, &[minute.into()]).await?;
+    tx.execute("DELETE FROM backlog_sample WHERE minute < $1", &[oldest.into()]).await?;
+    tx.commit().await
+}
+
+/// Returns the number of queued messages by minute since 1970, from the minute `first` on.
+pub(crate) async fn backlog_since(store: &Store, first: i64) -> Result<std::collections::BTreeMap<i64, i64>, Error> {
+    let rows = store.read("SELECT minute, messages FROM backlog_sample WHERE minute >= $1", &[first.into()]).await?;
+    Ok(rows.iter().map(|row| (row.int(0), row.int(1))).collect())
 }

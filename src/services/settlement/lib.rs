@@ -15,7 +15,7 @@ mod repository;
 pub mod site;
 mod snapshot;
 mod status;
-pub use repository::clearing::{InstitutionDayTotals, day_totals_by_institution, open_differences_by_institution};
+pub use repository::overview;
 
 use errors::Code;
 

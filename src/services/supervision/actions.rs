@@ -74,6 +74,8 @@ pub struct AlertHistoryEntry {
     pub at: i64,
     pub officer: String,
     pub act: String,
+    /// The code prefix of the township to which the action delegated the alert, or empty.
+    pub township: String,
     pub note: String,
 }
 
@@ -84,7 +86,7 @@ pub struct AlertHistoryEntry {
 pub async fn history(store: &Store, keys: &Keys, id: &str) -> Result<Vec<AlertHistoryEntry>, Error> {
     let decrypt = |stored: AlertAct| {
         let note = String::from_utf8_lossy(&db::sealed::open(keys, &stored.encrypted_note)?).into_owned();
-        Ok(AlertHistoryEntry { at: stored.at, officer: stored.officer, act: stored.act, note })
+        Ok(AlertHistoryEntry { at: stored.at, officer: stored.officer, act: stored.act, township: stored.township, note })
     };
     facts::alert_acts(store, id).await?.into_iter().map(decrypt).collect()
 }
@@ -153,9 +155,9 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
     let now = clock::millis();
     let expected = Assignee { officer: &task.officer, delegated_to: &task.delegated_to };
     let assignee = match request.action {
-        AlertAction::Claim => Assignee { officer: request.officer, ..expected },
+        AlertAction::Claim | AlertAction::Close | AlertAction::Suppress => Assignee { officer: request.officer, ..expected },
         AlertAction::Delegate => Assignee { officer: "", delegated_to: request.to },
-        _ => expected,
+        AlertAction::Reopen => expected,
     };
     let note = redact_numbers(request.note);
     let mut tx = store.begin().await?;
@@ -171,6 +173,7 @@ async fn write(store: &Store, keys: &Keys, task: &AlertTask, request: &ActionReq
         at: now,
         officer: request.officer.to_owned(),
         act: request.action.as_str().to_owned(),
+        township: request.to.to_owned(),
         encrypted_note: keys.seal(request.note.as_bytes()),
     };
     facts::append_alert_act(&mut tx, &task.id, act).await?;

@@ -93,6 +93,13 @@ pub(in super::super) async fn change_password(
         return Err(Fault::new(BAD_ACCOUNT, "the new password is the same as the old one"));
     }
     let stored = hash_password(new)?;
+    // The user is logged in, so this reveals nothing, and it does not count as a failed attempt.
+    if let Some(found) = accounts::credentials(store, name).await.map_err(|error| error.fault())?
+        && let Some(key) = keys.open(&found.encrypted_totp)
+        && totp::verify_code(&key, code, totp::step(clock::millis()), found.totp_step - 1) == Some(found.totp_step)
+    {
+        return Err(Fault::new(BAD_ACCOUNT, "the code has already been used").hint("wait for the next code"));
+    }
     let verified_hash = login(store, keys, name, old, code).await?;
     let failed = |error: db::Error| error.fault();
     let mut tx = store.begin().await.map_err(failed)?;

@@ -1,4 +1,4 @@
-//! The pages for the configured adapters and the data catalogue.
+//! The pages for the configured adapters.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -119,7 +119,7 @@ async fn system(console: &Arc<Console>, viewer: &Viewer, spec: &AdapterSpec) -> 
             (lang.t("状态", "State"), Cell::health(lang, status.health)),
             (lang.t("每秒", "Per second"), stats.rate.to_string().into()),
             (lang.t("累计收到", "Received"), thousands(stats.received).into()),
-            (lang.t("交换异常", "Dead letters"), Cell::link(thousands(stats.dead), "/console/failures")),
+            (lang.t("交换异常", "Dead letters"), Cell::link(thousands(stats.dead), format!("/console/failures?system={slug}"))),
             (lang.t("最近读到新记录", "Last new record"), read.into()),
             (lang.t("主管处室", "Owner"), names::office(lang, &spec.owner).into()),
         ],
@@ -150,16 +150,6 @@ async fn system(console: &Arc<Console>, viewer: &Viewer, spec: &AdapterSpec) -> 
     let lineage = docs.pages.get(&format!("{slug}.md")).map(|text| markdown::page(text));
     let parts = lineage.map(|lineage| lineage.parts).unwrap_or_default();
     Ok(lineage::localize_parts(console, lang, parts).into_iter().fold(page, Page::with))
-}
-
-/// Handles `GET /console/catalogue`: shows the data catalogue.
-pub(in super::super) async fn catalogue(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
-    let found = adapter_docs(&console).await.pages.get("README.md").cloned();
-    let page = found.map(|text| {
-        let parts = lineage::localize_parts(&console, viewer.lang, markdown::page(&text).parts);
-        parts.into_iter().fold(Page::new(viewer.lang.t("数据目录", "Catalogue")), Page::with)
-    });
-    show(&viewer, page.ok_or_else(not_found))
 }
 
 fn kind(lang: Lang, kind: SourceKind) -> &'static str {

@@ -14,11 +14,14 @@ use super::{
         form::SubmittedForm,
         i18n::Lang,
         login_log,
-        repository::approvals::{self, Decision, NewRequest, StoredRequest},
+        repository::{
+            approvals::{self, Decision, NewRequest, StoredRequest},
+            joins,
+        },
         view::{Button, Form, Input, Page, Part, division_name, format_timestamp, thousands},
         viewer::Viewer,
     },
-    failure_group::{answer, count_changed_error, replayable_as_shown},
+    failure_group::{answer, count_changed_error, replay_message},
 };
 use auth::role::Permission;
 use db::Store;
@@ -119,7 +122,7 @@ const MAX_PENDING: usize = 200;
 
 /// Loads the oldest `MAX_PENDING` undecided approval requests that the viewer made or may decide. Other requests do not count
 /// toward the limit.
-async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<ApprovalRequest>, db::Error> {
+pub(super) async fn oldest(store: &Store, viewer: &Viewer) -> Result<Vec<ApprovalRequest>, db::Error> {
     let is_listed = |request: &ApprovalRequest| viewer.may(request.kind.permission()) || request.requested_by == viewer.name;
     approvals::oldest_open(store, MAX_PENDING, |stored| read(viewer, stored).filter(is_listed)).await
 }
@@ -137,11 +140,22 @@ pub(super) async fn waiting(console: &Console, viewer: &Viewer, mut page: Page) 
         page = page.note("", text);
     }
     for request in open {
-        page =
-            page.note("", format!("{} · {} · {}", request.requested_by, format_timestamp(request.requested_at), request.reason));
+        page = page.note(
+            "",
+            format!(
+                "{} · {} · {}",
+                viewer.officer(&request.requested_by),
+                format_timestamp(request.requested_at),
+                request.reason
+            ),
+        );
         if viewer.may(request.kind.permission()) {
             let button = |value, label: &str| Button { name: "answer", value, label: label.to_owned() };
-            let buttons = vec![button("approve", lang.t("批准", "Approve")), button("refuse", lang.t("驳回", "Refuse"))];
+            let buttons = if request.requested_by == viewer.name {
+                vec![button("refuse", lang.t("撤回申请", "Withdraw"))]
+            } else {
+                vec![button("approve", lang.t("批准", "Approve")), button("refuse", lang.t("驳回", "Reject"))]
+            };
             let (action, inputs) = ("/console/requests".to_owned(), vec![Input::hidden("id", request.id.as_str())]);
             page = page.with(Part::Form(Form {
                 caption: caption(console, lang, &request),
@@ -186,10 +200,11 @@ async fn rejection_notices(store: &Store, viewer: &Viewer) -> Result<Vec<String>
             )
         }
     };
-    Ok(rejected.into_iter().filter_map(|stored| read(viewer, stored)).map(note).collect())
+    let by_others = rejected.into_iter().filter(|stored| stored.decided_by != viewer.name);
+    Ok(by_others.filter_map(|stored| read(viewer, stored)).map(note).collect())
 }
 
-fn caption(console: &Console, lang: Lang, request: &ApprovalRequest) -> String {
+pub(super) fn caption(console: &Console, lang: Lang, request: &ApprovalRequest) -> String {
     let filter = request.filter.clone();
     let scope = [
         filter.code.map(|code| error_text::title(lang, &code)),
@@ -223,7 +238,7 @@ pub(in super::super) async fn decide(State(console): State<Arc<Console>>, form: 
     answer(&form.viewer, apply_decision(&console, &form).await)
 }
 
-async fn apply_decision(console: &Console, form: &SubmittedForm) -> Result<(), Fault> {
+async fn apply_decision(console: &Console, form: &SubmittedForm) -> Result<String, Fault> {
     let failed = |error: db::Error| error.fault();
     let (store, id, me) = (&console.hub.store, form.fields.get("id"), form.viewer.name.as_str());
     let found = approvals::find_open(store, id).await.map_err(failed)?;
@@ -234,11 +249,30 @@ async fn apply_decision(console: &Console, form: &SubmittedForm) -> Result<(), F
         return Err(Fault::new(FOUR_EYES, "you cannot approve your own request").hint("ask another user who has this permission"));
     }
     let is_replay = approve && request.kind == ApprovalKind::Replay;
-    let dead_letters = if is_replay { replayable_as_shown(console, &request.filter, request.count).await? } else { Vec::new() };
+    let dead_letters = if is_replay { requested_dead_letters(store, &request).await? } else { Vec::new() };
     let decision = if approve { Decision::Approved } else { Decision::Rejected };
     let second = if approve { format!("; approved by {me}") } else { String::new() };
     let reason = format!("{}: {}{second}", request.requested_by, request.reason);
-    close(store, &console.hub.keys, id, decision, me, &dead_letters, &reason).await
+    close(store, &console.hub.keys, id, decision, me, &dead_letters, &reason).await?;
+    let lang = form.viewer.lang;
+    Ok(match approve {
+        true if dead_letters.is_empty() && is_replay => {
+            lang.t("这些数据已经处理，申请已办结。", "Nothing was left to replay.").to_owned()
+        }
+        true if is_replay => replay_message(lang, dead_letters.len()),
+        true => lang.t("已批准。", "The request is approved.").to_owned(),
+        false if request.requested_by == me => lang.t("申请已撤回。", "The request is withdrawn.").to_owned(),
+        false => lang.t("已驳回。", "The request is rejected.").to_owned(),
+    })
+}
+
+/// Returns the dead letters of a replay request that can still be replayed. Those that came after the request are not part of it.
+async fn requested_dead_letters(store: &Store, request: &ApprovalRequest) -> Result<Vec<String>, Fault> {
+    let mut ids = replay::replayable(store, &request.filter).await.map_err(|error| error.fault())?;
+    let later = joins::dead_letters_after(store, &ids, request.requested_at).await.map_err(|error| error.fault())?;
+    ids.retain(|id| !later.contains(id));
+    ids.truncate(usize::try_from(request.count).unwrap_or_default());
+    Ok(ids)
 }
 
 /// Returns the error for a request that is already decided or belongs to another division, without revealing which.

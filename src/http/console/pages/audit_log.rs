@@ -14,9 +14,13 @@ use serde_json::Value;
 
 use super::{
     super::{
-        Console, error_text,
+        Console,
+        access::refuse_personal,
+        error_text,
         form::{Fields, SubmittedForm},
         i18n::{Lang, localized_term},
+        repository::joins,
+        table_params::MAX_EXPORT_ROWS,
         view::{self, Cell, Form, Input, Page, format_timestamp, show, thousands},
         viewer::Viewer,
     },
@@ -32,8 +36,8 @@ use query::{AuditFilter, AuditRow, rows};
 #[derive(Debug, Clone)]
 pub(in super::super) enum LedgerCheckState {
     Running,
-    /// Finished: the time, the number of rows checked and the number of errors found.
-    Done(i64, i64, usize),
+    /// Finished: the time, the number of rows checked and the errors found.
+    Done(i64, i64, Vec<Fault>),
     /// Aborted: the time and the error.
     Failed(i64, Box<Fault>),
 }
@@ -53,6 +57,10 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
     viewer.need(Permission::Audit)?;
     let (lang, store) = (viewer.lang, &console.hub.store);
     let failed = |error: db::Error| error.fault();
+    if let Some(key) = fields.non_empty("person") {
+        refuse_personal(&key)?;
+        return of_person(console, lang, &key).await.map_err(failed);
+    }
     let filter = AuditFilter::read(store, fields).await.map_err(failed)?;
     let (accesses, access_total) = rows(store, viewer, &filter, 0).await.map_err(failed)?;
     let (decided, decision_total) = rows(store, viewer, &filter, 1).await.map_err(failed)?;
@@ -70,8 +78,9 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
          Search by date for older ones.",
     );
     let page = page.with(Form::get(caption, "/console/ledger", inputs, lang.t("查询", "Show"))).note("", limit);
+    let page = page.link(lang.t("按服务对象查询：先找到其档案", "By citizen: find the file first"), "/console/citizens");
     let access_rows = accesses.iter().map(|row| {
-        let mut cells = access_row(lang, row.at, &row.body, &console.proof(lang, &row.proof));
+        let mut cells = access_row(lang, row.at, &row.body, &checked_proof(console, lang, &row.proof));
         cells.insert(1, about(lang, row, viewer.table_params.of(0).is_export));
         cells
     });
@@ -85,8 +94,8 @@ async fn log(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page
         let about = about.or_else(|| decisions::id_suffix(lang, &row.event_id, &body)).unwrap_or_default();
         let what = decisions::what(lang, &row.kind, &body) + &about;
         let reason = decisions::reason(lang, body["reason"].as_str().unwrap_or_default());
-        let proof = Cell::code(console.proof(lang, &row.proof));
-        vec![format_timestamp(row.at).into(), decisions::decided_by(&body).into(), what.into(), reason.into(), proof]
+        let proof = Cell::code(checked_proof(console, lang, &row.proof));
+        vec![format_timestamp(row.at).into(), Cell::officer(decisions::decided_by(&body)), what.into(), reason.into(), proof]
     });
     let heads = lang.t("时间|操作人|决定|理由|凭证", "at|by|what|reason|proof");
     let caption = lang.t("人工决定（最近的在前）", "Manual decisions, newest first");
@@ -102,7 +111,7 @@ async fn logins_table(console: &Console, viewer: &Viewer, filter: &AuditFilter, 
     let (lang, (found, total)) = (viewer.lang, rows(&console.hub.store, viewer, filter, 2).await?);
     let row = |one: &AuditRow| {
         let [name, outcome] = login_audit::cells(lang, &one.body);
-        vec![format_timestamp(one.at).into(), name, outcome, Cell::code(console.proof(lang, &one.proof))]
+        vec![format_timestamp(one.at).into(), name, outcome, Cell::code(checked_proof(console, lang, &one.proof))]
     };
     let heads: Vec<&str> = lang.t("时间|用户名|结果|凭证", "at|account|outcome|proof").split('|').collect();
     let caption = lang.t("登录记录（最近的在前）", "Logins, newest first");
@@ -121,9 +130,53 @@ fn mark_paginated(lang: Lang, page: Page, total: Option<usize>) -> Page {
 fn verified(console: &Console, lang: Lang, page: Page) -> Page {
     let last = console.verified.lock().unwrap_or_else(PoisonError::into_inner).clone();
     let (style, text) = outcome(lang, last);
-    let page = page.note(style, text);
+    let describe = |fault: &Fault| {
+        let title = lang.pick(error_text::title(lang, &fault.code.to_string()), fault.message.clone());
+        let chain = fault.place.file.as_deref().unwrap_or_default();
+        let place = fault.place.row.map_or_else(|| chain.to_owned(), |row| console.proof(lang, &format!("{chain}#{row}")));
+        format!("{place}{}{title}（{}）", lang.t("：", ": "), fault.code)
+    };
+    let page = ledger_faults(console)
+        .iter()
+        .take(MAX_FAULTS_SHOWN)
+        .fold(page.note(style, text), |page, fault| page.note("bad", describe(fault)));
     let button = lang.t("现在校验", "Verify now");
     page.with(Form::post(lang.t("防篡改校验", "Verification"), "/console/ledger".to_owned(), Vec::new(), button))
+}
+
+/// The most errors of an integrity check that the page names.
+const MAX_FAULTS_SHOWN: usize = 20;
+
+/// Returns the errors that the latest integrity check found.
+fn ledger_faults(console: &Console) -> Vec<Fault> {
+    match &*console.verified.lock().unwrap_or_else(PoisonError::into_inner) {
+        Some(LedgerCheckState::Done(_, _, faults)) => faults.clone(),
+        _ => Vec::new(),
+    }
+}
+
+/// Formats the reference `chain#row` of an audit log entry, with a warning if the latest integrity check found that row changed.
+pub(super) fn checked_proof(console: &Console, lang: Lang, proof: &str) -> String {
+    let names_row = |fault: &Fault| {
+        fault.place.file.as_ref().zip(fault.place.row).is_some_and(|(chain, row)| format!("{chain}#{row}") == proof)
+    };
+    let has_failed = matches!(
+        &*console.verified.lock().unwrap_or_else(PoisonError::into_inner),
+        Some(LedgerCheckState::Done(_, _, faults)) if faults.iter().any(names_row)
+    );
+    console.proof(lang, proof) + if has_failed { lang.t("（防篡改校验未通过）", " (failed verification)") } else { "" }
+}
+
+/// Builds the page of everyone who has looked at one person, under any of the person's keys.
+async fn of_person(console: &Console, lang: Lang, key: &str) -> Result<Page, db::Error> {
+    let (store, limit) = (&console.hub.store, i64::try_from(MAX_EXPORT_ROWS).unwrap_or(i64::MAX));
+    let accesses = joins::accesses_to_persons(store, &super::citizens::keys_of(store, key).await?, limit).await?;
+    let row = |access: &joins::Access| {
+        access_row(lang, access.at, &access.body, &checked_proof(console, lang, &format!("{}#{}", access.chain, access.seq)))
+    };
+    let caption = format!("{} {key}", lang.t("查阅记录：人员", "Accesses to person"));
+    let page = Page::new(lang.t("一位服务对象的查阅记录", "Accesses to one person"));
+    Ok(page.table(&caption, &access_headings(lang), accesses.iter().map(row).collect()).note_limit_at(lang, limit))
 }
 
 /// Returns the CSS class and the message that describe the latest integrity check of the audit log. `last` is `None` if none
@@ -138,17 +191,18 @@ fn outcome(lang: Lang, last: Option<LedgerCheckState>) -> (&'static str, String)
             let what = lang.t("防篡改校验：未能完成，请重试。", "The verification did not finish, try again: ");
             ("bad", format!("{what}{} ({})", error_text::describe_error(lang, None, &fault), format_timestamp(at)))
         }
-        (Some(LedgerCheckState::Done(at, rows, 0)), Lang::Zh) => {
+        (Some(LedgerCheckState::Done(at, rows, faults)), Lang::Zh) if faults.is_empty() => {
             ("good", format!("防篡改校验：通过。{} 条记录完整，未被修改（{}）", thousands(rows), format_timestamp(at)))
         }
-        (Some(LedgerCheckState::Done(at, rows, 0)), Lang::En) => {
+        (Some(LedgerCheckState::Done(at, rows, faults)), Lang::En) if faults.is_empty() => {
             ("good", format!("{} rows are intact and unchanged ({})", thousands(rows), format_timestamp(at)))
         }
-        (Some(LedgerCheckState::Done(at, _, faults)), Lang::Zh) => {
-            ("bad", format!("防篡改校验：未通过，{faults} 处记录被修改或缺失（{}）。请立即报告系统管理员", format_timestamp(at)))
-        }
+        (Some(LedgerCheckState::Done(at, _, faults)), Lang::Zh) => (
+            "bad",
+            format!("防篡改校验：未通过，{} 处记录被修改或缺失（{}）。请立即报告系统管理员", faults.len(), format_timestamp(at)),
+        ),
         (Some(LedgerCheckState::Done(at, _, faults)), Lang::En) => {
-            ("bad", format!("{faults} errors: rows were changed or removed ({})", format_timestamp(at)))
+            ("bad", format!("{} errors: rows were changed or removed ({})", faults.len(), format_timestamp(at)))
         }
     }
 }
@@ -169,7 +223,7 @@ pub(in super::super) async fn check(State(console): State<Arc<Console>>, form: S
     tokio::spawn(async move {
         let keys = console.hub.keys.signers();
         let done = match verify::verify_by(&console.hub.store, &keys).await {
-            Ok(report) => LedgerCheckState::Done(clock::millis(), report.rows, report.faults.len()),
+            Ok(report) => LedgerCheckState::Done(clock::millis(), report.rows, report.faults),
             Err(error) => LedgerCheckState::Failed(clock::millis(), Box::new(error.fault())),
         };
         *console.verified.lock().unwrap_or_else(PoisonError::into_inner) = Some(done);
@@ -186,8 +240,10 @@ fn about(lang: Lang, row: &AuditRow, is_file: bool) -> Cell {
     match body["what"].as_str() {
         _ if row.event_id.is_empty() => lang.t("未查到", "nobody was found").into(),
         Some("record" | "claim") => link(lang.t("数据记录", "a record"), format!("/console/records/{id}")),
-        Some("citizen" | "review" | "masked") => link(lang.t("服务对象", "a person"), format!("/console/citizens?key={id}")),
-        Some("lists" | "appeal") => Cell::code(id.as_str()),
+        Some("citizen" | "review" | "masked" | "alert") => {
+            link(lang.t("服务对象", "a person"), format!("/console/citizens?key={id}"))
+        }
+        Some("lists" | "appeal" | "verification") => Cell::code(id.as_str()),
         _ => lang.t("其他", "else").into(),
     }
 }
@@ -203,7 +259,7 @@ pub(super) fn access_row(lang: Lang, at: i64, body: &str, proof: &str) -> Vec<Ce
     let text = |name: &str| body[name].as_str().unwrap_or_default().to_owned();
     vec![
         format_timestamp(at).into(),
-        text("by").into(),
+        Cell::officer(&text("by")),
         localized_term(lang, &text("role")).into(),
         localized_term(lang, &text("what")).into(),
         decisions::reason(lang, &text("reason")).into(),

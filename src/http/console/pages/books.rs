@@ -16,10 +16,11 @@ use super::{
         view::{Cell, Form, Input, Page, duration_cell, show},
         viewer::Viewer,
     },
-    audit_log::yuan,
+    settlements,
 };
 use db::Store;
-use ledger::books;
+use errors::Fault;
+use ledger::books::{self, BalanceRow};
 use model::{agreements::partner::Partner, clock};
 use verification::providers::{ProviderConfig, ProviderRegistry};
 
@@ -28,11 +29,11 @@ use verification::providers::{ProviderConfig, ProviderRegistry};
 pub(in super::super) async fn books(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let page = async {
-        let page = day(&console, viewer.lang, fields.get("date")).await?;
-        let snapshot = console.dashboard_snapshot().await?;
+        let page = day(&console, &viewer, fields.get("date")).await?;
+        let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
         Ok(waiting(&console, viewer.lang, page, &snapshot))
     };
-    show(&viewer, page.await.map_err(|error: db::Error| error.fault()))
+    show(&viewer, page.await)
 }
 
 /// Adds to `page` the table of partners that have not yet fetched some of their deliveries, although the hub counts these as
@@ -54,38 +55,70 @@ fn waiting(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapsh
     page.table_or(caption, &heads, rows, none)
 }
 
-async fn day(console: &Console, lang: Lang, requested: &str) -> Result<Page, db::Error> {
-    let store = &console.hub.store;
-    let newest = ledger::repository::books::newest_bookdate(store).await?.unwrap_or_else(|| clock::iso_date(clock::today()));
-    let date = if clock::parse_day(requested).is_some() { requested.to_owned() } else { newest };
+async fn day(console: &Console, viewer: &Viewer, requested: &str) -> Result<Page, Fault> {
+    let (lang, store, failed) = (viewer.lang, &console.hub.store, |error: db::Error| error.fault());
+    let newest = ledger::repository::books::newest_bookdate(store).await.map_err(failed)?;
+    let date = clock::parse_day(requested).map(clock::iso_date).or(newest).unwrap_or_else(|| clock::iso_date(clock::today()));
+    let lines = console.hub.recent.day(store, &date, books::waiting(store).await.map_err(failed)?).await.map_err(failed)?;
+    let institutions = settlements::days::load(console, viewer, &date).await?;
+    let gaps = lines.iter().filter(|line| line.gap != 0).count();
+    let differences: i64 = institutions.iter().map(|one| one.differences).sum();
+    let (look, verdict) = verdict(lang, lines.is_empty() && institutions.is_empty(), gaps, differences);
     let input = Input::day("date", lang.t("日期", "Day"), &date);
     let form = Form::get(lang.t("选择日期", "Choose a day"), "/console/books", vec![input], lang.t("查看", "Show"));
-    let page = Page::new(&format!("{} {date}", lang.t("数据对账", "Reconciliation"))).with(form);
-    let page = systems(console, lang, page, &date).await?;
-    let page = queries(store, &console.hub.books().providers, lang, page, &date).await?;
-    settlements(store, lang, page, &date).await
+    let page = Page::new(&format!("{} {date}", lang.t("数据对账", "Reconciliation"))).note(look, verdict).with(form);
+    let page = queries(store, &console.hub.books().providers, lang, systems(console, lang, page, &lines), &date)
+        .await
+        .map_err(failed)?;
+    Ok(settlements::days::table(lang, page, &date, &institutions))
 }
 
-async fn systems(console: &Console, lang: Lang, page: Page, date: &str) -> Result<Page, db::Error> {
-    let store = &console.hub.store;
-    let lines = console.hub.recent.day(store, date, books::waiting(store).await?).await?;
-    let gaps = lines.iter().filter(|line| line.gap != 0).count();
-    let page = match gaps {
-        0 => page.note("good", lang.t("对账平衡", "The reconciliation balances")),
-        _ => page.note("bad", lang.t("对账不平，见差额一栏", "The reconciliation does not balance: see the gap column")),
-    };
-    let heads = lang.t(
+/// Returns the style and text of a day's verdict. `gaps` counts the systems with missing records, and `differences` the open
+/// settlement differences.
+fn verdict(lang: Lang, is_empty: bool, gaps: usize, differences: i64) -> (&'static str, String) {
+    let records = lang.pick(format!("{gaps} 个系统的记录有差额"), format!("{gaps} systems have a gap"));
+    let settlements =
+        lang.pick(format!("医疗救助结算有 {differences} 笔差异未处理"), format!("{differences} settlement differences are open"));
+    let problems: Vec<String> =
+        [(gaps > 0).then_some(records), (differences > 0).then_some(settlements)].into_iter().flatten().collect();
+    match problems.join(lang.t("，", ", and ")) {
+        _ if is_empty => ("", lang.t("这一天没有可对账的数据。", "There is nothing to reconcile on that day.").to_owned()),
+        none if none.is_empty() => ("good", lang.t("对账平衡", "The reconciliation balances").to_owned()),
+        problems => ("bad", lang.pick(format!("对账不平：{problems}。"), format!("It does not balance: {problems}."))),
+    }
+}
+
+/// Returns the headings of the source system and of [`balance_cells`].
+pub(super) fn balance_heads(lang: Lang) -> &'static str {
+    lang.t(
         "来源系统|已接收|已推送|校验未通过|待人工处理|已有新数据|重复数据|处理中|差额|已核销",
         "system|received|delivered|rejected|parked|superseded|duplicate|in flight|gap|lost",
-    );
-    let shown = heads.split('|').count() - usize::from(lines.iter().all(|line| line.lost == 0));
-    let rows = lines.iter().map(|line| {
-        let [numbers @ .., gap, lost] = line.numbers();
-        let cells = numbers.into_iter().map(Cell::count).chain([Cell::error_count(gap), Cell::count(lost)]);
-        std::iter::once(console.origin(lang, &line.system)).chain(cells).take(shown).collect()
-    });
+    )
+}
+
+pub(super) fn balance_cells(numbers: [i64; 9]) -> [Cell; 9] {
+    let [.., gap, _] = numbers;
+    let mut cells = numbers.map(Cell::count);
+    cells[7] = Cell::error_count(gap);
+    cells
+}
+
+fn systems(console: &Console, lang: Lang, page: Page, lines: &[BalanceRow]) -> Page {
+    let with_links = |numbers: [i64; 9], href: &str| {
+        let mut cells = balance_cells(numbers);
+        for column in [2, 3].into_iter().filter(|column| numbers[*column] > 0) {
+            href.clone_into(&mut cells[column].href);
+        }
+        cells
+    };
+    let row = |line: &BalanceRow| {
+        let cells = with_links(line.numbers(), &format!("/console/failures?system={}", line.system));
+        std::iter::once(console.origin(lang, &line.system)).chain(cells).collect()
+    };
+    let total = std::array::from_fn(|column| lines.iter().map(|line| line.numbers()[column]).sum());
     let none = lang.t("这一天没有收到记录。", "Nothing was received on that day.");
-    Ok(page.table_or(lang.t("按业务系统", "By system"), &heads.split('|').take(shown).collect::<Vec<_>>(), rows.collect(), none))
+    page.list(lang.t("按业务系统", "By system"), balance_heads(lang), lines.iter().map(row), none)
+        .with_total(std::iter::once(lang.t("合计", "Total").into()).chain(with_links(total, "/console/failures")).collect())
 }
 
 /// Adds to `page` the table of asset verification queries made on `date`, per data provider such as a bank: total, answered,
@@ -127,40 +160,13 @@ async fn queries(store: &Store, providers: &ProviderRegistry, lang: Lang, page: 
     ))
 }
 
-/// Adds to `page` the table of medical assistance settlements on `date` per hospital or pharmacy, with the open differences
-/// from the nightly reconciliation.
-async fn settlements(store: &Store, lang: Lang, page: Page, date: &str) -> Result<Page, db::Error> {
-    let open = settlement::open_differences_by_institution(store, date).await?;
-    // Values are [settlements, aid, differences]. An institution may have differences but no settlements at the hub.
-    let mut all: BTreeMap<String, [i64; 3]> =
-        open.into_iter().map(|(institution, differences)| (institution, [0, 0, differences])).collect();
-    for totals in settlement::day_totals_by_institution(store, date).await? {
-        let [settled, aid, _] = all.entry(totals.institution).or_default();
-        (*settled, *aid) = (totals.settlements, totals.aid);
-    }
-    let rows = all.into_iter().map(|(institution, [settled, aid, differences])| {
-        vec![institution.into(), Cell::count(settled), Cell::number(yuan(aid)), Cell::error_count(differences)]
-    });
-    let heads = lang.t("机构|结算|救助金额（元）|未平差异", "institution|settlements|aid, yuan|open differences");
-    let none = lang.t("这一天没有医疗救助结算。", "Nothing was settled on that day.");
-    Ok(page.table_or(lang.t("医疗救助结算", "Medical settlement"), &heads.split('|').collect::<Vec<_>>(), rows.collect(), none))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::view::Part;
 
-    #[tokio::test]
-    async fn shows_a_difference_for_an_institution_without_settlements() {
-        let dir = tempfile::tempdir().unwrap();
-        let store = Store::scratch(dir.path()).await.unwrap();
-        let sql = "INSERT INTO recon_line (settled_on, institution, idem_key, result, hub_aid, site_aid, state, at) \
-                   VALUES ('2017-07-03', 'H1', 'H1-Z1-1', 'SITE_ONLY', 0, 500, 'open', 0)";
-        store.write(sql, &[]).await.unwrap();
-        let page = settlements(&store, Lang::En, Page::new(""), "2017-07-03").await.unwrap();
-        let Some(Part::Table(table)) = page.parts.last() else { panic!("no table") };
-        let cells: Vec<&str> = table.rows.iter().flatten().map(|cell| cell.text.as_str()).collect();
-        assert_eq!(cells, ["H1", "0", "0.00", "1"]);
+    #[test]
+    fn only_a_day_with_data_and_no_difference_balances() {
+        let look = |is_empty, gaps, differences| verdict(Lang::Zh, is_empty, gaps, differences).0;
+        assert_eq!([look(false, 0, 0), look(false, 0, 3), look(false, 1, 0), look(true, 0, 0)], ["good", "bad", "bad", ""]);
     }
 }

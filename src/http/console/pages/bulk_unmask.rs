@@ -21,7 +21,7 @@ use super::{
         viewer::Viewer,
     },
     approvals::{self, ApprovalKind},
-    failure_group::{answer, filter},
+    failure_group::{answer, filter, request_message},
 };
 use auth::role::Permission;
 use db::Store;
@@ -61,7 +61,7 @@ async fn count_matching(console: &Console, filter: &Filter) -> Result<i64, Fault
 pub(in super::super) async fn ask(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     match begin(&console, &form).await {
         Ok(Some(page)) => show(&form.viewer, Ok(page)),
-        Ok(None) => answer(&form.viewer, Ok(())),
+        Ok(None) => answer(&form.viewer, Ok(request_message(form.viewer.lang))),
         Err(fault) => answer(&form.viewer, Err(fault)),
     }
 }

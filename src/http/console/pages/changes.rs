@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::{
     extract::{Path, RawQuery, State},
-    response::{IntoResponse, Redirect, Response},
+    response::Response,
 };
 use serde_json::Value;
 
@@ -17,7 +17,7 @@ use super::{
         view::{self, Cell, Form, Input, Page, format_timestamp, show},
         viewer::Viewer,
     },
-    citizens::{in_scope, keys_of},
+    citizens::{file_link, in_scope, keys_of},
     decisions::change_url,
 };
 use auth::role::Permission;
@@ -78,15 +78,24 @@ async fn decisions_page(console: &Console, viewer: &Viewer, before: i64) -> Resu
         let checked = if href.starts_with("/console/changes/") { persons.len() } else { persons.len().min(1) };
         if viewer.division.is_empty() || any_in_scope(console, viewer, &persons[..checked]).await? {
             let reason = body["reason"].as_str().unwrap_or_default();
+            let (officer, reason) =
+                reason.split_once(": ").filter(|(name, _)| auth::role::check_name(name).is_ok()).unwrap_or(("", reason));
+            let names =
+                console.stewardship()?.index.masked_names(persons.iter().copied()).await.map_err(|error| error.fault())?;
+            let mut names: Vec<&str> = persons.iter().filter_map(|key| Some(names.get(*key)?.as_str())).collect();
+            names.dedup();
             shown.push(vec![
                 format_timestamp(row.at).into(),
                 what.into(),
+                names.join("、").into(),
+                Cell::officer(officer),
                 reason.into(),
                 Cell::link(lang.t("查看", "Look"), href),
             ]);
         }
     }
-    let heads = [lang.t("时间", "at"), lang.t("决定", "what"), lang.t("经办人和理由", "by whom and why"), lang.t("操作", "more")];
+    let heads =
+        lang.t("时间|决定|人员|经办人|理由|操作", "at|decision|persons|officer|reason|open").split('|').collect::<Vec<_>>();
     let none = match (before, older) {
         (i64::MAX, None) => lang.t("还没有人工合并或拆分。", "There are no manual merges or splits yet."),
         _ => lang.t("本页没有人工合并或拆分。", "There are no merges or splits on this page."),
@@ -99,16 +108,17 @@ async fn decisions_page(console: &Console, viewer: &Viewer, before: i64) -> Resu
 }
 
 /// Returns the label and console URL for the identity decision in an audit log entry's `body`. Returns `None` unless it is a
-/// merge, split, undo or ruling on who owns a resident ID number. Such a ruling links to its review task, which no other list
-/// shows.
+/// merge, split, undo, or a ruling that two persons differ or on who owns an ID number. Such a ruling links to its review
+/// task, which no other list shows.
 fn decision_link(lang: Lang, body: &Value) -> Option<(&'static str, String)> {
     let are_two = body["persons"][0] != body["persons"][1];
     let is_claim = are_two && body["about"] == "number-held-by-other-name";
     let review_url = || format!("/console/reviews/{}", body["review"].as_str().unwrap_or_default());
     let what = match body["decision"].as_str()? {
         "corrected" if is_claim => return Some((lang.t("证件号转移", "ID number reassigned"), review_url())),
-        "rejected" if is_claim => return Some((lang.t("认定为非同一人", "different persons"), review_url())),
+        "rejected" if are_two => return Some((lang.t("认定为非同一人", "different persons"), review_url())),
         "merged" | "accepted" | "corrected" if are_two => lang.t("合并", "merged"),
+        "review-reopened" => return Some((lang.t("撤销“非同一人”的认定", "review reopened"), review_url())),
         "split" => lang.t("拆分", "split"),
         "undone" => lang.t("撤销", "undone"),
         _ => return None,
@@ -194,7 +204,7 @@ async fn detail_page(console: &Console, viewer: &Viewer, id: &str) -> Result<Pag
         .table(
             lang.t("涉及的两人", "The two persons"),
             &[lang.t("姓名", "name"), lang.t("人员编号", "person key"), lang.t("记录数", "records")],
-            person_rows(console, lang, &change).await?,
+            person_rows(console, viewer, &change).await?,
         );
     add_undo_section(console, lang, page, &change).await
 }
@@ -257,7 +267,15 @@ async fn add_undo_section(console: &Console, lang: Lang, page: Page, change: &Ch
 
 /// Builds one table row for each of the two persons of a merge or split, with masked names, person index key and number of
 /// source records.
-async fn person_rows(console: &Console, lang: Lang, change: &Change) -> Result<Vec<Vec<Cell>>, Fault> {
+async fn person_rows(console: &Console, viewer: &Viewer, change: &Change) -> Result<Vec<Vec<Cell>>, Fault> {
+    let mut rows = unlinked_person_rows(console, viewer.lang, change).await?;
+    for row in &mut rows {
+        row[0] = file_link(console, viewer, &row[0].text, &row[1].text).await?;
+    }
+    Ok(rows)
+}
+
+async fn unlinked_person_rows(console: &Console, lang: Lang, change: &Change) -> Result<Vec<Vec<Cell>>, Fault> {
     let index = &console.stewardship()?.index;
     let failed = |error: db::Error| error.fault();
     let (one, other) =
@@ -283,10 +301,8 @@ async fn person_rows(console: &Console, lang: Lang, change: &Change) -> Result<V
 
 /// Handles `POST /console/changes/{id}`: undoes a merge or split of persons, and redirects to the change that undid it.
 pub(in super::super) async fn undo(State(console): State<Arc<Console>>, Path(id): Path<String>, form: SubmittedForm) -> Response {
-    match undo_change(&console, &form, &id).await {
-        Ok(done) => Redirect::to(&change_url(&done)).into_response(),
-        Err(fault) => view::fault(&form.viewer, &fault),
-    }
+    let message = form.viewer.lang.t("已撤销。", "The change is undone.").to_owned();
+    view::after_action(&form.viewer, undo_change(&console, &form, &id).await.map(|done| (change_url(&done), message)))
 }
 
 async fn undo_change(console: &Console, form: &SubmittedForm, id: &str) -> Result<String, Fault> {
@@ -315,7 +331,7 @@ mod tests {
         for decision in ["corrected", "rejected"] {
             assert_eq!(href(decision, "number-held-by-other-name").as_deref(), Some("/console/reviews/1"));
         }
-        assert_eq!(href("rejected", "uncertain-match"), None);
+        assert_eq!(href("rejected", "uncertain-match").as_deref(), Some("/console/reviews/1"), "it can be undone there");
     }
 
     /// Paging must reach decisions beyond the newest 500 ledger rows.

@@ -2,7 +2,7 @@
 //! number, or by name and the last four characters of the ID number. The reason is written to the audit log before anything
 //! is shown.
 
-mod sections;
+pub(super) mod sections;
 
 use std::sync::Arc;
 
@@ -20,6 +20,7 @@ use super::super::{
     view::{self, Cell, Form, Input, Page, Part, show},
     viewer::Viewer,
 };
+use super::unmask;
 use auth::role::Permission;
 use db::Store;
 use dead_letters::json_ids;
@@ -70,7 +71,11 @@ pub(in super::super) async fn citizen(
     if fields.non_empty("refused").is_some() {
         return view::fault(&viewer, &personal_search_error());
     }
-    let page = if key.is_empty() { search_page(&viewer, "") } else { file(&console, &viewer, key, None).await };
+    let page = if key.is_empty() {
+        search_page(&viewer, "")
+    } else {
+        file(&console, &viewer, key, viewer.unmask_reason.as_deref()).await
+    };
     show(&viewer, page)
 }
 
@@ -90,19 +95,16 @@ pub(super) fn search_page(viewer: &Viewer, term: &str) -> Result<Page, Fault> {
     Ok(Page::new(lang.t("服务对象档案", "Citizen file")).note("", note).with(form))
 }
 
-/// Handles `POST /console/citizens`: finds a person by resident ID number, by name and the number's last four characters, or by
-/// person index key, and shows their file unmasked. The user must give a reason, which is written to the audit log.
+/// Handles `POST /console/citizens`: finds a person by resident ID number, or by name and the number's last four characters,
+/// and shows their file unmasked. The user must give a reason, which is written to the audit log.
 pub(in super::super) async fn unmask_citizen(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
-    show(&form.viewer, search_or_unmask(&console, &form).await)
+    search(&console, &form).await.unwrap_or_else(|fault| view::fault(&form.viewer, &fault))
 }
 
-async fn search_or_unmask(console: &Console, form: &SubmittedForm) -> Result<Page, Fault> {
+async fn search(console: &Console, form: &SubmittedForm) -> Result<Response, Fault> {
     let (viewer, fields) = (&form.viewer, &form.fields);
     viewer.need(Permission::Unmask)?;
     let reason = fields.reason()?;
-    if let Some(key) = fields.non_empty("key") {
-        return file(console, viewer, &key, Some(reason)).await;
-    }
     let who = normalize_input(fields.get("who"));
     let (index, who, failed) = (&console.stewardship()?.index, who.as_str(), |error: db::Error| error.fault());
     let keys = match parse_name_and_suffix(who) {
@@ -125,16 +127,17 @@ async fn search_or_unmask(console: &Console, form: &SubmittedForm) -> Result<Pag
         .lang
         .t("符合的人员较多，未能全部列出，请按身份证号查询。", "More persons match than are listed. Search by identity number.");
     let with_notice = |page: Page| if is_truncated { page.note("", more) } else { page };
-    match visible.as_slice() {
+    let page = match visible.as_slice() {
         // A search without a result is audited too.
         [] => {
             let access = DataAccess { what: "citizen", about: "", system: identity::stewardship::SYSTEM, dataset: "person" };
             console.audit_access(viewer, &[access], reason).await?;
             if is_truncated { search_page(viewer, "").map(with_notice) } else { Err(Fault::new(NOT_FOUND, NOT_FOUND_MESSAGE)) }
         }
-        [one] if !is_truncated => file(console, viewer, one.as_str(), Some(reason)).await,
+        [one] if !is_truncated => return unmask::redirect(console, form, &format!("/console/citizens?key={one}")),
         many => namesakes_page(console, viewer, many, reason).await.map(with_notice),
-    }
+    };
+    Ok(show(viewer, Ok(page?)))
 }
 
 /// Builds the page for choosing between several persons who match a search, with masked names. First writes an access to each
@@ -186,26 +189,26 @@ async fn file(console: &Console, viewer: &Viewer, key: &str, reason: Option<&str
         ("fixes", "数据更正", "Corrections"),
     ];
     let tabs = tabs.map(|(anchor, zh, en)| (lang.t(zh, en).to_owned(), format!("#{anchor}")));
-    let mut page = Page::new(lang.t("服务对象档案", "Citizen file"));
-    page = match reason {
-        Some(_) => page
-            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log.")),
-        None => {
-            let caption = lang.t("查看完整信息", "Show unmasked");
-            page.with(Form::post(
-                caption,
-                "/console/citizens".to_owned(),
-                vec![Input::hidden("key", key), Input::reason(lang)],
-                caption,
-            ))
-        }
-    };
+    let name = citizen.golden.get("name").and_then(|name| name["value"].as_str()).unwrap_or_else(|| lang.t("无姓名", "no name"));
+    let mut page = unmask::offer(viewer, Page::new(&lang.pick(format!("{name}的档案"), format!("File of {name}"))));
     page = page.with(Part::Tabs(tabs.to_vec())).anchor("who");
     page = shared_accounts(console, lang, records(console, lang, page, &citizen), &citizen).await?.anchor("gets");
     page = benefits(console, viewer, page, &keys, reason.is_some()).await.map_err(failed)?.anchor("shared");
     page = disclosures(console, lang, page, &citizen).await.map_err(failed)?.anchor("seen");
-    page = access_history(console, lang, page, &keys).await.map_err(failed)?.anchor("fixes");
+    page = access_history(console, lang, page, &keys).await.map_err(failed)?;
+    if viewer.may(Permission::Audit) {
+        page = page.link(lang.t("在审计日志中查看和导出", "Open in the audit log"), format!("/console/ledger?person={key}"));
+    }
+    page = page.anchor("fixes");
     corrections(console, lang, page, &keys).await.map_err(failed)
+}
+
+/// Returns a cell with `text` that links to a person's file, if the viewer may open it.
+pub(super) async fn file_link(console: &Console, viewer: &Viewer, text: &str, key: &str) -> Result<Cell, Fault> {
+    let failed = |error: db::Error| error.fault();
+    let keys = keys_of(&console.hub.store, key).await.map_err(failed)?;
+    let may_open = viewer.may(Permission::Unmask) && in_scope(console, viewer, &keys).await.map_err(failed)?;
+    Ok(if may_open { Cell::link(text, format!("/console/citizens?key={key}")) } else { text.into() })
 }
 
 /// Returns all person index keys of the person `key`, including those from before merges, as a JSON `{rows}` argument for SQL.

@@ -11,7 +11,7 @@ use crate::{
     Console, FORBIDDEN,
     access::not_found,
     form::{SubmittedForm, foreign_form_error},
-    view::{self, Form, Input, Page, Part, show},
+    view::{self, Form, Input, Part},
     viewer::Viewer,
 };
 use auth::role::Permission;
@@ -78,8 +78,7 @@ pub(super) async fn control_system(
     if !console.hub.adapters.iter().any(|spec| spec.slug.as_str() == slug) {
         return view::fault(&form.viewer, &not_found());
     }
-    let title = console.system(form.viewer.lang, &slug);
-    answer(&console, &form, PauseTarget::Adapter, &slug, &title).await
+    answer(&console, &form, PauseTarget::Adapter, &slug).await
 }
 
 /// Handles `POST /console/partners/{slug}`: pauses or resumes deliveries to a receiver.
@@ -91,16 +90,13 @@ pub(super) async fn control_receiver(
     if console.hub.agreements.partner(&slug).is_none() {
         return view::fault(&form.viewer, &not_found());
     }
-    let title = console.receiver(form.viewer.lang, &slug);
-    answer(&console, &form, PauseTarget::Partner, &slug, &title).await
+    answer(&console, &form, PauseTarget::Partner, &slug).await
 }
 
-/// Runs the submitted pause, resume or poll command for the source system or partner `slug`, and shows the result on a separate
-/// page. The source's or partner's own page is refreshed only every two seconds and would still show the old state.
-async fn answer(console: &Console, form: &SubmittedForm, subject: PauseTarget, slug: &str, title: &str) -> Response {
+/// Runs the submitted pause, resume or poll command for the source system or partner `slug`, and returns to its page.
+async fn answer(console: &Console, form: &SubmittedForm, subject: PauseTarget, slug: &str) -> Response {
     let result = run_command(&console.hub.store, &console.hub.keys, form, subject, slug).await;
-    let back = Part::Link { text: form.viewer.lang.t("返回", "Back").to_owned(), href: page_url(subject, slug) };
-    show(&form.viewer, result.map(|text| Page::new(title).note("", text).with(back)))
+    view::after_action(&form.viewer, result.map(|text| (page_url(subject, slug), text.to_owned())))
 }
 
 /// Pauses, resumes or polls the source system or partner `slug`, as the form's `deed` field says, and returns the localized

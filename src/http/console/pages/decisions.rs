@@ -39,7 +39,7 @@ fn chinese_label(what: &str) -> Option<&'static str> {
         "taken" => "接办预警",
         "handed" => "转办预警",
         "closed" => "办结预警",
-        "suppressed" => "忽略预警",
+        "suppressed" => "将预警标为误报",
         "opened" => "重新打开预警",
         "rule-retired" => "解除已停用规则的预警",
         "reminded" => "催办核对",
@@ -52,6 +52,8 @@ fn chinese_label(what: &str) -> Option<&'static str> {
         "account-enable" => "启用账号",
         "account-password" => "修改本人密码",
         "account-provided" => "统一身份认证首次登录，建立账号",
+        "account-rename" => "修改账号的姓名",
+        "review-reopened" => "撤销“非同一人”的认定",
         "account-bind" => "重新绑定统一身份",
         "account-assign" | "account-role" => "变更账号的角色或区划",
         "key-add" => "登记对接单位公钥",
@@ -64,7 +66,7 @@ fn chinese_label(what: &str) -> Option<&'static str> {
         "site-end" => "终止医药机构接入",
         "load-release" => "放行全量数据的删除",
         "load-drop" => "放弃全量数据的删除",
-        "keys-rotate" => "更换枢纽密钥",
+        "keys-rotate" => "更换平台密钥",
         "disaster-merge" => "合并灾害事件",
         "disaster-separate" => "撤销灾害事件的合并",
         "disaster-figures" => "录入其他部门发布的灾情数字",
@@ -75,7 +77,7 @@ fn chinese_label(what: &str) -> Option<&'static str> {
         "settle-register" => "代医药机构补登就诊",
         "settle-opening" => "导入医疗救助期初累计",
         "settle-reconcile" => "代医药机构对账",
-        "difference-hub" => "对账差异：以枢纽为准",
+        "difference-hub" => "对账差异：以平台为准",
         "difference-site" => "对账差异：以医药机构为准",
         "statement-issued" => "出具清算单",
         "statement-confirmed" => "代医药机构确认清算单",
@@ -143,7 +145,9 @@ pub(super) fn id_suffix(lang: Lang, event_id: &str, body: &Value) -> Option<Stri
     let mut persons: Vec<&str> = body["persons"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     persons.dedup();
     let of = if persons.is_empty() { body["of"].as_str().unwrap_or(event_id).to_owned() } else { persons.join(" ") };
-    (!of.is_empty()).then(|| format!("{}{of}", lang.t("：", ": ")))
+    let township = body["to"].as_str().filter(|to| !to.is_empty() && body["alert"].is_string());
+    let township = township.map(|to| format!(" → {}", view::division_name(to))).unwrap_or_default();
+    (!of.is_empty()).then(|| format!("{}{of}{township}", lang.t("：", ": ")))
 }
 
 /// Describes the console account that an audit log entry's `body` concerns: its name, and its role and division if present.
@@ -152,7 +156,11 @@ fn account(lang: Lang, body: &Value) -> Option<String> {
     let role = body["role"].as_str().filter(|role| !role.is_empty()).map(|role| localized_term(lang, role));
     let division_label =
         |code: &str| if code.is_empty() { lang.t("全省", "the province").to_owned() } else { view::division_name(code) };
-    let parts = [Some(body["account"].as_str()?.to_owned()), role, body["division"].as_str().map(division_label)];
+    let parts = [
+        Some(body["account"].as_str()?.to_owned()),
+        role,
+        body["division"].as_str().filter(|_| body["role"] != "partner").map(division_label),
+    ];
     Some(parts.into_iter().flatten().collect::<Vec<_>>().join(lang.t("，", ", ")))
 }
 

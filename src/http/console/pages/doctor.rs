@@ -138,7 +138,10 @@ pub(in super::super) async fn examine(State(console): State<Arc<Console>>, form:
     };
     let findings = doctor::examine_running(&console.hub.config, console.hub.file.as_deref()).await;
     *console.findings.lock().unwrap_or_else(PoisonError::into_inner) = Some(DoctorRun { at: clock::millis(), findings });
-    Redirect::to("/console/doctor").into_response()
+    view::after_action(
+        &form.viewer,
+        Ok(("/console/doctor".to_owned(), form.viewer.lang.t("检查已完成。", "The checks have run.").to_owned())),
+    )
 }
 
 #[cfg(test)]

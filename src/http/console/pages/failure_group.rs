@@ -1,8 +1,8 @@
 //! The group of dead letters that a request selects, shared by the replay, bulk unmasking and approval pages.
 
-use axum::response::{IntoResponse, Redirect, Response};
+use axum::response::Response;
 
-use crate::{COUNT_CHANGED, Console, access::not_found, form::Fields, view, viewer::Viewer};
+use crate::{COUNT_CHANGED, Console, access::not_found, form::Fields, i18n::Lang, view, viewer::Viewer};
 use dead_letters::{Filter, replay};
 use errors::Fault;
 
@@ -45,10 +45,15 @@ pub(super) fn count_changed_error(count: i64) -> Fault {
     Fault::new(COUNT_CHANGED, format!("{count} dead letters match now, so nothing was done")).hint("review them again")
 }
 
-/// Responds to an action on a group: redirects to the list of groups, or shows the error.
-pub(super) fn answer(viewer: &Viewer, result: Result<(), Fault>) -> Response {
-    match result {
-        Ok(()) => Redirect::to("/console/failures").into_response(),
-        Err(fault) => view::fault(viewer, &fault),
-    }
+/// Responds to an action on a group: redirects to the list of groups with a message, or shows the error.
+pub(super) fn answer(viewer: &Viewer, result: Result<String, Fault>) -> Response {
+    view::after_action(viewer, result.map(|message| ("/console/failures".to_owned(), message)))
+}
+
+pub(super) fn replay_message(lang: Lang, count: usize) -> String {
+    lang.pick(format!("已开始重新推送 {count} 条。"), format!("{count} dead letters are being replayed."))
+}
+
+pub(super) fn request_message(lang: Lang) -> String {
+    lang.t("申请已提交，须由另一人批准。", "The request is filed. A second person must approve it.").to_owned()
 }

@@ -1,6 +1,6 @@
 //! The dead letter pages: failures grouped by kind, and their replay.
 
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     extract::{RawQuery, State},
@@ -9,20 +9,25 @@ use axum::{
 
 use super::{
     super::{
-        Console, FORBIDDEN, error_text,
+        Console, FORBIDDEN,
+        access::shown_key,
+        error_text,
         form::{Fields, SubmittedForm},
+        health,
         i18n::{Lang, localized_term},
-        view::{self, Cell, Form, Input, Page, format_timestamp, show, thousands},
+        view::{self, Cell, Form, Health, Input, Page, format_timestamp, show, thousands},
         viewer::Viewer,
     },
     approvals::{self, ApprovalKind},
     bulk_unmask,
-    failure_group::{FIELDS, MAX_DEAD_LETTERS, answer, count_changed_error, filter, replayable_as_shown},
+    failure_group::{
+        FIELDS, MAX_DEAD_LETTERS, answer, count_changed_error, filter, replay_message, replayable_as_shown, request_message,
+    },
 };
 use auth::role::Permission;
 use dead_letters::{Filter, Group, Selection, replay};
 use errors::Fault;
-use ledger::actor::Actor;
+use ledger::{actor::Actor, line};
 use telemetry::log::redact_numbers;
 
 /// Maximum number of dead letters that one person may replay without a second approver.
@@ -60,7 +65,7 @@ async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Res
             owner.into(),
             console.content(lang, &group.system, &group.dataset).into(),
             localized_term(lang, &group.stage).into(),
-            localized_term(lang, &group.state).into(),
+            state_tag(lang, &group.state),
             Cell::count(group.letters),
             format_timestamp(group.first).into(),
             error_text::advice(lang, &group.code).into(),
@@ -79,6 +84,9 @@ async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Res
     if let Some(stage) = &filter.stage {
         page = page.note("", format!("{}{}", lang.t("仅显示环节：", "Showing only the stage "), localized_term(lang, stage)));
     }
+    if let Some(slug) = filter.system.as_ref().or(filter.subscription.as_ref()) {
+        page = page.note("", format!("{}{}", lang.t("仅显示：", "Showing only "), console.origin(lang, slug).text));
+    }
     page = approvals::waiting(console, viewer, page).await?;
     // Count separately from the groups: a small group may be cut off the list, and stopping affects all divisions.
     let remaining =
@@ -96,10 +104,10 @@ async fn groups_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Res
     Ok(page.table_or(lang.t("按种类", "By kind"), &heads, rows, none).note_limit_if(lang, is_truncated))
 }
 
-/// Returns whether a group of dead letters failed in the pipeline stage that `filter` selects, or true if it selects none.
-/// Links from the topology page set this filter.
+/// Returns whether a group of dead letters has the stage, system and receiver that `filter` selects, if it selects any.
 fn is_listed(group: &Group, filter: &Filter) -> bool {
-    filter.stage.as_ref().is_none_or(|stage| *stage == group.stage)
+    let is = |wanted: &Option<String>, value: &str| wanted.as_ref().is_none_or(|wanted| wanted == value);
+    is(&filter.stage, &group.stage) && is(&filter.system, &group.system) && is(&filter.subscription, &group.subscription)
 }
 
 /// Handles `GET /console/failures/group?…`: lists the dead letters of one group, with the replay form.
@@ -112,56 +120,82 @@ async fn group_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Resu
     let (lang, filter, store) = (viewer.lang, filter(viewer, fields)?, &console.hub.store);
     let dead_letters = dead_letters::list(store, &filter).await.map_err(|error| error.fault())?;
     let replayable = dead_letters::count(store, &filter, Selection::Replayable).await.map_err(|error| error.fault())?;
+    let mut page = description(console, lang, &filter);
+    let hidden = || FIELDS.into_iter().map(|name| Input::hidden(name, fields.get(name))).collect::<Vec<Input>>();
+    if replayable > 0 && viewer.may(Permission::Replay) {
+        let mut inputs = hidden();
+        inputs.extend([Input::hidden("count", replayable.to_string()), Input::reason(lang)]);
+        let button = lang.pick(format!("重新推送这 {replayable} 条"), format!("Replay these {replayable}"));
+        let caption = match replayable > FOUR_EYES_ABOVE {
+            true => lang.t("重新推送（超过 100 条须由另一人批准）", "Replay (more than 100: a second person must approve)"),
+            false => lang.t("重新推送", "Replay"),
+        };
+        page = page.with(Form::post(caption, "/console/failures/replay".to_owned(), inputs, &button));
+    }
+    if viewer.may(Permission::Unmask) && !dead_letters.is_empty() {
+        page = page.with(bulk_unmask::form(console, lang, &filter, hidden()).await?);
+    }
+    let events: Vec<&str> = dead_letters.iter().map(|dead_letter| dead_letter.event_id.as_str()).collect();
+    let received = line::received(store, &events).await.map_err(|error| error.fault())?;
+    let key_of = |row: &line::LedgerRow| Some((row.event_id.clone(), shown_key(row.body_json()["subject"].as_str()?)));
+    let keys: BTreeMap<String, String> = received.iter().filter_map(key_of).collect();
     let row = |dead_letter: &dead_letters::Summary| {
         let found: Vec<Fault> = serde_json::from_value(dead_letter.faults.clone()).unwrap_or_default();
         let schema = console.hub.registry.latest(&dead_letter.dataset.as_str().into());
         let faults = found.iter().map(|fault| error_text::describe_error(lang, schema, fault)).collect::<Vec<_>>().join("；");
+        let key = keys.get(&dead_letter.event_id).map_or_else(|| lang.t("查看", &dead_letter.id), String::as_str);
         vec![
-            Cell::link(lang.t("查看", &dead_letter.id), format!("/console/records/{}", dead_letter.event_id)),
-            localized_term(lang, &dead_letter.state).into(),
-            dead_letter.date.as_str().into(),
+            Cell::link(key, format!("/console/records/{}", dead_letter.event_id)),
+            state_tag(lang, &dead_letter.state),
+            format_timestamp(dead_letter.at).into(),
             faults.into(),
         ]
     };
-    let heads = [lang.t("记录", "letter"), lang.t("状态", "state"), lang.t("日期", "day"), lang.t("原因", "faults")];
-    let caption = lang.t("异常数据（最早的在前）", "Dead letters, oldest first");
-    let page = explained(lang, Page::new(lang.t("同类异常数据", "Failures of one kind")), fields.get("code"))
-        .table(caption, &heads, dead_letters.iter().map(row).collect())
-        .note_limit_at(lang, MAX_DEAD_LETTERS);
-    let hidden = || FIELDS.into_iter().map(|name| Input::hidden(name, fields.get(name))).collect::<Vec<Input>>();
-    let page = if viewer.may(Permission::Unmask) && !dead_letters.is_empty() {
-        page.with(bulk_unmask::form(console, lang, &filter, hidden()).await?)
-    } else {
-        page
-    };
-    if replayable == 0 || !viewer.may(Permission::Replay) {
-        return Ok(page);
-    }
-    let mut inputs = hidden();
-    inputs.push(Input::hidden("count", replayable.to_string()));
-    inputs.push(Input::reason(lang));
-    let caption = match lang {
-        Lang::Zh => format!("重新推送这 {replayable} 条"),
-        Lang::En => format!("Replay these {replayable}"),
-    };
-    let page = if replayable > FOUR_EYES_ABOVE {
-        page.note("", lang.t("超过 100 条：提交后须由另一人批准。", "More than 100: a second person must approve."))
-    } else {
-        page
-    };
-    Ok(page.with(Form::post(&caption, "/console/failures/replay".to_owned(), inputs, &caption)))
+    let (caption, heads) = (
+        lang.t("异常数据（最早的在前）", "Dead letters, oldest first"),
+        lang.t("业务编号|状态|时间|原因", "key|state|at|errors"),
+    );
+    Ok(page.list(caption, heads, dead_letters.iter().map(row), "").note_limit_at(lang, MAX_DEAD_LETTERS))
 }
 
-/// Adds the meaning of an error code and the advice from its documentation.
-fn explained(lang: Lang, page: Page, code: &str) -> Page {
+fn state_tag(lang: Lang, state: &str) -> Cell {
+    let health = match state {
+        "rejected" => Health::Bad,
+        "parked" => Health::Warn,
+        _ => Health::Idle,
+    };
+    Cell::tag(localized_term(lang, state), health)
+}
+
+/// Begins the page of a group of dead letters: what went wrong, with whose data, and what to do.
+fn description(console: &Console, lang: Lang, filter: &Filter) -> Page {
+    let [code, system, dataset, receiver] =
+        [&filter.code, &filter.system, &filter.dataset, &filter.subscription].map(|value| value.as_deref().unwrap_or_default());
     if code.is_empty() {
-        return page;
+        return Page::new(lang.t("同类异常数据", "Failures of one kind"));
+    }
+    let mut page = Page::new(&error_text::title(lang, code)).note("", error_text::advice(lang, code));
+    // A record without any receiver is dead-lettered with this code.
+    if code == "CH-5303" {
+        for partner in console.hub.agreements.partners() {
+            for agreement in health::lapsed_agreements(partner).filter(|agreement| agreement.dataset == dataset) {
+                let (name, day) = (console.receiver(lang, &partner.slug), model::clock::iso_date(agreement.valid_to));
+                page = page.note(
+                    "warn",
+                    lang.pick(
+                        format!("与{name}的共享协议已于 {day} 到期。"),
+                        format!("The agreement with {name} expired on {day}."),
+                    ),
+                );
+            }
+        }
     }
     page.pairs(
-        lang.t("说明", "Description"),
+        lang.t("概要", "Summary"),
         [
-            (lang.t("含义", "Meaning"), error_text::title(lang, code).into()),
-            (lang.t("由谁处理、怎样处理", "What to do"), error_text::advice(lang, code).into()),
+            (lang.t("来源系统", "System"), console.origin(lang, system)),
+            (lang.t("数据", "Dataset"), console.content(lang, system, dataset).into()),
+            (lang.t("对接单位", "Receiver"), if receiver.is_empty() { "–".into() } else { console.origin(lang, receiver) }),
             (lang.t("代码", "Code"), code.into()),
         ],
     )
@@ -173,16 +207,18 @@ pub(in super::super) async fn replay(State(console): State<Arc<Console>>, form: 
     answer(&form.viewer, request_replay(&console, &form).await)
 }
 
-async fn request_replay(console: &Console, form: &SubmittedForm) -> Result<(), Fault> {
+async fn request_replay(console: &Console, form: &SubmittedForm) -> Result<String, Fault> {
     form.viewer.need(Permission::Replay)?;
     let reason = redact_numbers(form.fields.reason()?);
     let filter = filter(&form.viewer, &form.fields)?;
     let count: i64 = form.fields.get("count").parse().unwrap_or_default();
     let dead_letters = replayable_as_shown(console, &filter, count).await?;
     if count > FOUR_EYES_ABOVE {
-        return approvals::create_request(console, &form.viewer, ApprovalKind::Replay, &filter, count, &reason).await;
+        approvals::create_request(console, &form.viewer, ApprovalKind::Replay, &filter, count, &reason).await?;
+        return Ok(request_message(form.viewer.lang));
     }
-    send(console, &dead_letters, &format!("{}: {reason}", form.viewer.name)).await
+    send(console, &dead_letters, &format!("{}: {reason}", form.viewer.name)).await?;
+    Ok(replay_message(form.viewer.lang, dead_letters.len()))
 }
 
 async fn send(console: &Console, dead_letters: &[String], reason: &str) -> Result<(), Fault> {
@@ -203,7 +239,8 @@ pub(in super::super) async fn stop(State(console): State<Arc<Console>>, form: Su
             return Err(Fault::new(FORBIDDEN, "only a province-wide operator can stop replays"));
         }
         let by = Actor::new(&form.viewer.name, &console.hub.keys);
-        replay::stop(&console.hub.store, by).await.map(|_| ()).map_err(|error| error.fault())
+        replay::stop(&console.hub.store, by).await.map_err(|error| error.fault())?;
+        Ok(form.viewer.lang.t("已停止重新推送。", "The replay is stopped.").to_owned())
     };
     answer(&form.viewer, result.await)
 }

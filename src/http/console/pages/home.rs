@@ -13,7 +13,7 @@ use super::super::{
     i18n::Lang,
     table_params,
     verdict::HealthSummary,
-    view::{self, Bar, Cell, Health, Page, Part, WorkCard, format_timestamp, show, thousands},
+    view::{self, Bar, BarChart, Cell, Health, Page, Part, WorkCard, format_timestamp, show, thousands},
     viewer::Viewer,
 };
 use auth::role::Permission;
@@ -40,7 +40,7 @@ pub(in super::super) async fn no_page(viewer: Viewer) -> Response {
     let lang = viewer.lang;
     let text = lang.t("请检查网址，或从菜单进入。", "Check the address, or choose from the menu.");
     let page = Page::new(lang.t("没有这个页面", "There is no such page")).note("bad", text);
-    view::render(&viewer, &page, StatusCode::NOT_FOUND)
+    view::render(&viewer, page, StatusCode::NOT_FOUND)
 }
 
 async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
@@ -69,6 +69,7 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
         todo.extend(disputed.iter().map(|one| dispute(console, lang, one)));
         todo.extend(disasters(store, viewer, &today).await?);
     }
+    todo.extend(todo::approvals(console, viewer, &today).await?);
     if viewer.may(Permission::Replay) {
         todo.extend(failures(console, viewer).await?);
     }
@@ -80,7 +81,8 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
         all += alerts.sums.iter().map(|sum| sum.alerts).sum::<i64>();
         todo.extend(soonest(console, lang, &alerts.soonest).await?);
     }
-    todo.sort_by(|one, other| one.due_on.cmp(&other.due_on));
+    // A colleague waits for an approval, so older overdue work must not push it off the list.
+    todo.sort_by(|one, other| (!one.is_approval(), &one.due_on).cmp(&(!other.is_approval(), &other.due_on)));
     let caption = todo_caption(lang, all);
     let (due, all) = (thousands(due), thousands(all));
     let mut page = Page::new(lang.t("工作台", "My work"));
@@ -88,7 +90,10 @@ async fn compose(console: &Console, viewer: &Viewer) -> Result<Page, Error> {
     page = page.note(
         "",
         match lang {
-            Lang::Zh => format!("{}，您好。今日到期或已逾期 {due} 件，待办共 {all} 件。", viewer.name),
+            Lang::Zh => format!(
+                "{}，您好。今日到期或已逾期 {due} 件，待办共 {all} 件。",
+                viewer.display_names.get(&viewer.name).unwrap_or(&viewer.name)
+            ),
             Lang::En => format!("{}: {due} items are due today or overdue, {all} are pending in total", viewer.name),
         },
     );
@@ -201,14 +206,11 @@ async fn new_alerts(store: &Store, viewer: &Viewer) -> Result<Part, Error> {
     let today = day(clock::millis());
     let since = (today - DAYS + 1) * clock::DAY_MS - 8 * 3_600_000;
     let counts = versions::repository::facts::new_alerts_by_day(store, since, &viewer.division).await?;
-    let highest = counts.values().copied().max().unwrap_or_default().max(1);
-    let name = |number: i64| clock::iso_date(deadlines::day(number * clock::DAY_MS));
-    let bars = (today - DAYS + 1..=today).map(|day| {
-        let count = counts.get(&day).copied().unwrap_or_default();
-        Bar { name: name(day), value: thousands(count), share: count * 100 / highest }
-    });
-    let caption = lang.t("近 30 天新增预警", "New alerts in the last 30 days").to_owned();
-    Ok(Part::Days { caption, bars: bars.collect(), from: name(today - DAYS + 1), to: name(today) })
+    let name = |number: i64| clock::iso_date(deadlines::day(number * clock::DAY_MS)).split_off("2017-".len());
+    let values = (today - DAYS + 1..=today).map(|day| (name(day), counts.get(&day).copied().unwrap_or_default())).collect();
+    Ok(Part::Chart(BarChart {
+        caption: lang.t("近 30 天新增预警（条）", "New alerts in the last 30 days").to_owned(), values
+    }))
 }
 
 /// Builds the bar chart of the amounts involved in open alerts, by rule.
@@ -237,13 +239,22 @@ pub(in super::super) async fn find(State(console): State<Arc<Console>>, form: Su
     if super::super::access::is_personal(term) || super::citizens::parse_name_and_suffix(term).is_some() {
         return show(&form.viewer, super::citizens::search_page(&form.viewer, term));
     }
-    super::records::search_page(&console, &form.viewer, term).await
+    let is_name =
+        (2..=6).contains(&term.chars().count()) && term.chars().all(|c| model::china::text::is_ideograph(c) || c == '·');
+    if is_name && form.viewer.may(Permission::Unmask) {
+        let hint = form.viewer.lang.t(
+            "同名的人很多，请在姓名后补上证件号后四位。",
+            "Many persons share a name. Add the last four characters of the ID number.",
+        );
+        return show(&form.viewer, super::citizens::search_page(&form.viewer, term).map(|page| page.note("warn", hint)));
+    }
+    super::records::redirect_to_results(&console, &form.viewer, term)
 }
 
 /// Handles `POST /console/filter`, a table's search box: redirects back to the table's page with the search term encrypted in
 /// the URL. Resident ID numbers and mobile numbers are rejected.
 pub(in super::super) async fn filter(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
-    let (page, term) = (super::login::safe_return_path(form.fields.get("page")), form.fields.get("find"));
+    let (page, term) = (crate::site::safe_return_path(form.fields.get("page")), form.fields.get("find"));
     if let Err(fault) = super::super::access::refuse_personal(term) {
         return view::fault(&form.viewer, &fault);
     }

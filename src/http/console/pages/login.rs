@@ -1,25 +1,28 @@
-//! Login, logout, language selection and static assets.
+//! Login, logout and language selection, for both the console and the partner portal.
 
 use std::sync::Arc;
 
 use axum::{
     extract::{RawQuery, Request, State},
     http::{HeaderMap, StatusCode, header},
-    response::{IntoResponse, Response},
+    response::{AppendHeaders, IntoResponse, Response},
 };
 
 use super::super::{
     Console, account,
     form::{Fields, SubmittedForm, foreign_form_error, is_same_origin},
+    form_errors::MAX_FORM_BYTES,
     guard::{cookie, drops_cookies, secure},
     i18n::Lang,
     login_log, password,
+    repository::accounts,
     session::{self, COOKIE, LIFE_SECONDS},
+    site::{self, PORTAL, safe_return_path},
     typed_input::normalize_input,
     view::{Button, Form, Input, Page, Part, fault, render},
     viewer::{LANGUAGE, Viewer},
 };
-use auth::oidc::Provider;
+use auth::{oidc::Provider, role::Role};
 use errors::Fault;
 use model::china::text::compact_upper;
 use sources::http_push::body::read_limited;
@@ -29,9 +32,9 @@ pub(in super::super) async fn page(State(console): State<Arc<Console>>, request:
     let (parts, _) = request.into_parts();
     let viewer = Viewer::anonymous(&parts);
     let fields = Fields::parse(parts.uri.query().unwrap_or_default().as_bytes());
-    let provider = console.provider.is_some();
-    let none = !provider && !account::any_active(&console.hub.store).await.unwrap_or(true);
-    let mut page = login_page(viewer.lang, &safe_return_path(fields.get("page")), provider, none, false);
+    let provider = console.provider.is_some() && !viewer.is_in_portal();
+    let none = !provider && !viewer.is_in_portal() && !account::any_active(&console.hub.store).await.unwrap_or(true);
+    let mut page = login_page(viewer.lang, &page_after_login(&viewer, &fields), provider, none, false);
     if fields.non_empty("lost").is_some() {
         let text = viewer.lang.t(
             "登录已失效，刚才提交的内容没有保存。请重新登录后再次提交。",
@@ -47,7 +50,13 @@ pub(in super::super) async fn page(State(console): State<Arc<Console>>, request:
         );
         page.parts.insert(0, Part::Note { look: "bad", text: text.to_owned() });
     }
-    render(&viewer, &page, StatusCode::OK)
+    render(&viewer, page, StatusCode::OK)
+}
+
+/// Returns the page that the user asked for, or the first page if that is not on the site that the user logs in to.
+fn page_after_login(viewer: &Viewer, fields: &Fields) -> String {
+    let page = safe_return_path(fields.get("page"));
+    if site::base_of(&page) == viewer.base() { page } else { viewer.base().to_owned() }
 }
 
 /// Builds the login page. `then` is the page to open afterwards. `provider` adds the OIDC login link, `no_accounts` the notice
@@ -91,7 +100,7 @@ fn login_page(lang: Lang, then: &str, provider: bool, no_accounts: bool, failed:
     ];
     let buttons = vec![Button { name: "", value: "", label: lang.t("登录", "Log in").to_owned() }];
     let caption = lang.t("本系统账号", "Local account").to_owned();
-    page.with(Part::Form(Form { caption, action: "/console/login".to_owned(), method: "post", inputs, buttons }))
+    page.with(Part::Form(Form { caption, action: format!("{}/login", site::base_of(then)), method: "post", inputs, buttons }))
 }
 
 /// Handles `POST /console/login`: logs in with password and TOTP code.
@@ -101,28 +110,34 @@ pub(in super::super) async fn enter(State(console): State<Arc<Console>>, request
     if !is_same_origin(&parts.headers) {
         return fault(&viewer, &foreign_form_error());
     }
-    let Ok(bytes) = read_limited(body, super::MAX_FORM_BYTES).await else { return fault(&viewer, &foreign_form_error()) };
+    let Ok(bytes) = read_limited(body, MAX_FORM_BYTES).await else { return fault(&viewer, &foreign_form_error()) };
     let fields = Fields::parse(&bytes);
-    let then = safe_return_path(fields.get("page"));
-    match attempt(&console, &fields).await {
+    let then = page_after_login(&viewer, &fields);
+    match attempt(&console, viewer.base(), &fields).await {
         Ok(token) => session_redirect(secure(&parts.headers, false), &token, &then),
-        Err(error) if error.code == super::super::LOGIN => {
-            render(&viewer, &login_page(viewer.lang, &then, console.provider.is_some(), false, true), StatusCode::UNAUTHORIZED)
-        }
+        Err(error) if error.code == super::super::LOGIN => render(
+            &viewer,
+            login_page(viewer.lang, &then, console.provider.is_some() && !viewer.is_in_portal(), false, true),
+            StatusCode::UNAUTHORIZED,
+        ),
         Err(error) => fault(&viewer, &error),
     }
 }
 
 /// Verifies the submitted account name, password and TOTP code, subject to the login rate limit, and returns the cookie token
 /// of the new session.
-async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
-    console.admit_login()?;
+async fn attempt(console: &Console, base: &str, fields: &Fields) -> Result<String, Fault> {
+    console.admit_login(base)?;
     let secret = fields.get("password");
     let permit = console.password_permits.acquire().await;
     let secret = if secret.chars().count() > password::MAX_LENGTH { "" } else { secret };
     // Authenticator apps show the code in two groups, and a Chinese keyboard may type full-width digits.
     let code = compact_upper(fields.get("code"), 6);
     let name = normalize_input(fields.get("name"));
+    // Each site knows only its own accounts. Otherwise the portal could be used to lock out officers.
+    let found = accounts::credentials(&console.hub.store, &name).await.map_err(|error| error.fault())?;
+    let name =
+        if found.is_some_and(|found| (found.account.role == Role::Partner) == (base == PORTAL)) { name } else { String::new() };
     let verified_hash = account::login(&console.hub.store, &console.hub.keys, &name, secret, &code).await?;
     drop(permit);
     account::start_session(&console.hub.store, &console.hub.keys, &name, &verified_hash).await
@@ -131,7 +146,8 @@ async fn attempt(console: &Console, fields: &Fields) -> Result<String, Fault> {
 /// Builds the response that sets the session cookie to `token` and redirects to `then`. `secure` is the cookie attribute `;
 /// Secure`, or empty.
 pub(super) fn session_redirect(secure: &str, token: &str, then: &str) -> Response {
-    let cookie = format!("{COOKIE}={token}; Path=/console; HttpOnly; SameSite=Lax; Max-Age={LIFE_SECONDS}{secure}");
+    let base = site::base_of(then);
+    let cookie = format!("{COOKIE}={token}; Path={base}; HttpOnly; SameSite=Lax; Max-Age={LIFE_SECONDS}{secure}");
     (StatusCode::SEE_OTHER, [(header::SET_COOKIE, cookie), (header::LOCATION, then.to_owned())]).into_response()
 }
 
@@ -148,13 +164,14 @@ pub(in super::super) async fn leave(State(console): State<Arc<Console>>, form: S
     {
         tracing::error!(code = %error.code, "cannot write a logout to the audit log");
     }
-    let expired_cookie = format!("{COOKIE}=; Path=/console; HttpOnly; SameSite=Lax; Max-Age=0");
+    let base = form.viewer.base();
+    let expired_cookie = format!("{COOKIE}=; Path={base}; HttpOnly; SameSite=Lax; Max-Age=0");
     let onward = match (&console.provider, token) {
         (Some(provider), Some(token)) => provider_logout_url(&console, provider, &token).await,
         _ => None,
     };
     let Some(onward) = onward else {
-        return (StatusCode::SEE_OTHER, [(header::SET_COOKIE, expired_cookie), (header::LOCATION, "/console/login".to_owned())])
+        return (StatusCode::SEE_OTHER, [(header::SET_COOKIE, expired_cookie), (header::LOCATION, format!("{base}/login"))])
             .into_response();
     };
     // The CSP forbids a form to redirect to another host, so return a page that forwards there.
@@ -162,7 +179,7 @@ pub(in super::super) async fn leave(State(console): State<Arc<Console>>, form: S
     let text = lang.t("继续退出统一身份认证", "Also log out of the identity provider");
     let mut page = Page::new(lang.t("已退出", "Logged out")).with(Part::Link { text: text.to_owned(), href: onward.clone() });
     page.forward_to = Some(onward);
-    ([(header::SET_COOKIE, expired_cookie)], render(&viewer, &page, StatusCode::OK)).into_response()
+    ([(header::SET_COOKIE, expired_cookie)], render(&viewer, page, StatusCode::OK)).into_response()
 }
 
 /// Decrypts the session's ID token `sealed` and returns the URL that logs its user out at the OIDC provider. Returns `None` if
@@ -177,29 +194,11 @@ pub(in super::super) async fn language(headers: HeaderMap, RawQuery(query): RawQ
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let now = cookie(&headers, LANGUAGE).and_then(Lang::parse).unwrap_or_default();
     let lang = Lang::parse(fields.get("to")).unwrap_or(now);
-    let set = format!("{LANGUAGE}={}; Path=/console; SameSite=Lax; Max-Age=31536000{}", lang.code(), secure(&headers, false));
-    (StatusCode::SEE_OTHER, [(header::SET_COOKIE, set), (header::LOCATION, safe_return_path(fields.get("back")))]).into_response()
-}
-
-/// Returns `path` if it is a console page, and otherwise `/console`. This prevents open redirects.
-pub(super) fn safe_return_path(path: &str) -> String {
-    let is_console = path == "/console" || ["/console/", "/console?"].iter().any(|start| path.starts_with(start));
-    let plain = path.bytes().all(|byte| byte.is_ascii_graphic()) && !path.contains('\\') && !path.contains("//");
-    if is_console && plain { path.to_owned() } else { "/console".to_owned() }
-}
-
-/// Handles `GET /console/style.css`: serves the embedded stylesheet.
-pub(in super::super) async fn style() -> Response {
-    cached_asset("text/css; charset=utf-8", include_str!("../style.css"))
-}
-
-/// Handles `GET /console/icon.svg`: serves the embedded icon.
-pub(in super::super) async fn icon() -> Response {
-    cached_asset("image/svg+xml", include_str!("../icon.svg"))
-}
-
-fn cached_asset(kind: &'static str, text: &'static str) -> Response {
-    ([(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, "public, max-age=3600")], text).into_response()
+    let set = format!("{LANGUAGE}={}; Path=/; SameSite=Lax; Max-Age=31536000{}", lang.code(), secure(&headers, false));
+    // A cookie with a longer path would win over the new one.
+    let narrower = format!("{LANGUAGE}=; Path=/console; Max-Age=0");
+    let cookies = AppendHeaders([(header::SET_COOKIE, set), (header::SET_COOKIE, narrower)]);
+    (StatusCode::SEE_OTHER, cookies, [(header::LOCATION, safe_return_path(fields.get("back")))]).into_response()
 }
 
 #[cfg(test)]

@@ -33,5 +33,5 @@ pub(super) fn cells(lang: Lang, body: &str) -> [Cell; 2] {
     };
     let style = if matches!(outcome, ENTERED | BY_PROVIDER | LOGGED_OUT) { "" } else { "bad" };
     let name = body["by"].as_str().filter(|name| !name.is_empty()).unwrap_or("–");
-    [name.into(), Cell::from(format!("{label}{last}")).with_style(style)]
+    [Cell::officer(name), Cell::from(format!("{label}{last}")).with_style(style)]
 }

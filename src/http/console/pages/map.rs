@@ -110,7 +110,8 @@ pub(super) fn counties(viewer: &Viewer, snapshot: &DashboardSnapshot) -> (Part, 
         tiles.push(Tile {
             x: x * TILE_SIZE.0,
             y: y * TILE_SIZE.1,
-            name: short(name, digits),
+            name: short(name),
+            full_name: name.clone(),
             number,
             level: level(number),
             href,
@@ -126,14 +127,21 @@ pub(super) fn counties(viewer: &Viewer, snapshot: &DashboardSnapshot) -> (Part, 
     (Part::Map { caption, width: GRID_SIZE.0 * TILE_SIZE.0, height: grid_rows * TILE_SIZE.1, tiles }, rows)
 }
 
-/// Returns a label for a county that fits on a map tile: the short form for an autonomous county, else its name if that has at
-/// most five characters, else its code `digits`.
-fn short(name: &str, digits: &str) -> String {
+/// The endings of the names of functional zones, with their usual short forms.
+const ZONE_SUFFIXES: [(&str, &str); 4] =
+    [("经济技术开发区", "经开区"), ("高新技术产业开发区", "高新区"), ("经济开发区", "经开区"), ("朝鲜族自治州本级", "州本级")];
+
+/// Returns a label for a county that fits on a map tile.
+fn short(name: &str) -> String {
     if name.ends_with("自治县") {
         // Use the common short forms: 前郭县, 长白县, 伊通县.
         return name.chars().take(2).chain(['县']).collect();
     }
-    if name.chars().count() <= 5 { name.to_owned() } else { digits.to_owned() }
+    let name = ZONE_SUFFIXES
+        .iter()
+        .find_map(|(long, short)| Some(format!("{}{short}", name.strip_suffix(long)?)))
+        .unwrap_or_else(|| name.to_owned());
+    if name.chars().count() <= 7 { name } else { name.chars().take(6).chain(['…']).collect() }
 }
 
 fn level(number: i64) -> u8 {
@@ -156,9 +164,9 @@ mod tests {
     fn tile_names_are_not_truncated() {
         for (name, tile) in [("前郭尔罗斯蒙古族自治县", "前郭县"), ("伊通满族自治县", "伊通县"), ("公主岭市", "公主岭市")]
         {
-            assert_eq!(short(name, ""), tile);
+            assert_eq!(short(name), tile);
         }
-        assert_eq!(short("长春经济技术开发区", "220171"), "220171");
+        assert_eq!(short("长春经济技术开发区"), "长春经开区");
         assert!(COUNTIES.iter().all(|county| county.name.ends_with("自治县") || county.name.chars().count() <= 5));
     }
 

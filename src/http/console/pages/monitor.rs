@@ -15,7 +15,7 @@ use super::{
         health,
         i18n::Lang,
         verdict::HealthSummary,
-        view::{Bar, Card, Cell, Page, Part, duration_cell, format_duration, format_timestamp, show, thousands},
+        view::{BarChart, Card, Cell, Page, Part, duration_cell, format_duration, format_timestamp, show, thousands},
         viewer::Viewer,
     },
     map::counties,
@@ -24,7 +24,7 @@ use adapter::spec::AdapterSpec;
 use model::{agreements::partner::Partner, clock};
 use retention::storage_usage::{self, StorageUsage};
 use runtime::monitor::{
-    hours::{self, HourlyTraffic},
+    hours::{self, Backlog, HourlyTraffic},
     throughput::{QueueStats, SystemStats},
 };
 
@@ -43,7 +43,8 @@ pub(in super::super) async fn overview(
     let auto_refresh = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("again").is_some();
     let page = async {
         let (snapshot, hours) = (console.dashboard_snapshot().await?, hours::recent_hours(&console.hub.store).await?);
-        let page = compose(&console, &viewer, &snapshot, &hours, auto_refresh);
+        let backlog = hours::recent_backlog(&console.hub.store).await?;
+        let page = compose(&console, &viewer, &snapshot, &hours, &backlog, auto_refresh);
         Ok(storage_table(viewer.lang, page, &storage_usage::current_usage(&console.hub.store).await?))
     };
     show(&viewer, page.await.map_err(|error: db::Error| error.fault()))
@@ -54,6 +55,7 @@ fn compose(
     viewer: &Viewer,
     snapshot: &DashboardSnapshot,
     hours: &[HourlyTraffic],
+    backlog: &[Backlog],
     auto_refresh: bool,
 ) -> Page {
     let lang = viewer.lang;
@@ -69,7 +71,7 @@ fn compose(
         list.push(receiver(lang, partner, snapshot));
     }
     let summary = HealthSummary::of(console, lang, snapshot);
-    let mut page = summary.show(lang, Page::new(lang.t("运行监控", "Monitor"))).with(sums(lang, viewer, snapshot));
+    let mut page = summary.show(lang, Page::new(lang.t("运行监控", "Monitor"))).with(sums(lang, viewer, snapshot, hours));
     (page.counted, page.renews, page.again) = (format_timestamp(snapshot.at), true, auto_refresh.then_some(REFRESH_SECONDS));
     page = page
         .with(hourly_chart(lang.t("近 24 小时接收数据（条）", "Records received, last 24 hours"), hours, |hour| {
@@ -80,7 +82,7 @@ fn compose(
             hour.delivered
         }))
         .width("half");
-    page = oldest(console, lang, page, snapshot);
+    page = oldest(console, lang, page.with(backlog_chart(lang, backlog)).width("half"), snapshot).width("half");
     for (caption, cards) in [
         (lang.t("业务系统", "Systems"), systems),
         (lang.t("银行", "Banks"), banks),
@@ -115,7 +117,7 @@ fn process_table(lang: Lang, page: Page, snapshot: &DashboardSnapshot) -> Page {
 fn storage_table(lang: Lang, page: Page, usage: &BTreeMap<String, StorageUsage>) -> Page {
     let name = |kind: &str| match kind {
         "store" => lang.t("数据库", "store"),
-        "archive" => lang.t("账本归档", "ledger archive"),
+        "archive" => lang.t("审计日志归档", "ledger archive"),
         _ => lang.t("数据湖", "lake"),
     };
     let row = |(kind, usage): (&str, &StorageUsage)| {
@@ -144,15 +146,22 @@ fn size(bytes: i64) -> String {
 
 /// Builds a bar chart with one bar per hour, whose value `of` selects from that hour's traffic. The last hour is incomplete.
 fn hourly_chart(caption: &str, hours: &[HourlyTraffic], of: fn(&HourlyTraffic) -> i64) -> Part {
-    let highest = hours.iter().map(of).max().unwrap_or_default().max(1);
-    let clock = |hour: &HourlyTraffic| format_timestamp(hour.start).get(5..16).unwrap_or_default().to_owned();
-    let bar = |hour: &HourlyTraffic| Bar { name: clock(hour), value: thousands(of(hour)), share: of(hour) * 100 / highest };
     let caption = match hours.iter().map(of).sum::<i64>() {
         0 => caption.to_owned(),
         sum => format!("{caption} · {}", thousands(sum)),
     };
-    let end = |hour: Option<&HourlyTraffic>| hour.map(clock).unwrap_or_default();
-    Part::Days { caption, bars: hours.iter().map(bar).collect(), from: end(hours.first()), to: end(hours.last()) }
+    Part::Chart(BarChart { caption, values: hours.iter().map(|hour| (time_of_day(hour.start), of(hour))).collect() })
+}
+
+fn time_of_day(at: i64) -> String {
+    format_timestamp(at).get(11..16).unwrap_or_default().to_owned()
+}
+
+fn backlog_chart(lang: Lang, backlog: &[Backlog]) -> Part {
+    let caption =
+        lang.t("近 24 小时排队数据（条，每 15 分钟的最高值）", "Backlog, last 24 hours (the highest of each 15 minutes)");
+    let values = backlog.iter().map(|period| (time_of_day(period.start), period.messages)).collect();
+    Part::Chart(BarChart { caption: caption.to_owned(), values })
 }
 
 /// Adds the table of non-empty queues, longest wait first.
@@ -165,18 +174,19 @@ fn oldest(console: &Console, lang: Lang, page: Page, snapshot: &DashboardSnapsho
             console.queue_name(lang, &line.queue).into(),
             Cell::count(line.messages),
             duration_cell(lang, line.oldest_seconds),
-            format_timestamp(snapshot.at - line.oldest_seconds * 1000).into(),
         ]
     };
-    let heads = lang.t("状态|队列|排队（条）|最早一条已等待|最早一条到达时间", "state|queue|messages|the oldest waits|since");
+    let heads = lang.t("状态|队列|排队（条）|最早一条已等待", "state|queue|messages|the oldest waits");
     let none = lang.t("没有排队等待的数据。", "All queues are empty.");
     let caption = lang.t("各队列最早等待的数据", "The oldest message of each queue");
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), queues.iter().map(row).collect(), none)
 }
 
-fn sums(lang: Lang, viewer: &Viewer, snapshot: &DashboardSnapshot) -> Part {
+fn sums(lang: Lang, viewer: &Viewer, snapshot: &DashboardSnapshot, hours: &[HourlyTraffic]) -> Part {
     let report = &snapshot.throughput;
     let sum = |of: fn(&SystemStats) -> i64| report.systems.iter().map(of).sum::<i64>();
+    // The hourly counts are read after the snapshot, so on a new hub they may be ahead of it.
+    let received = sum(|line| line.received).max(hours.iter().map(|hour| hour.received).sum());
     let rate: f64 = report.systems.iter().map(|line| line.rate).sum();
     let waiting: i64 = report.queues.iter().map(|line| line.messages).sum();
     let oldest = report.queues.iter().map(|line| line.oldest_seconds).max().unwrap_or_default();
@@ -186,7 +196,7 @@ fn sums(lang: Lang, viewer: &Viewer, snapshot: &DashboardSnapshot) -> Part {
     };
     let mut rows = vec![
         (lang.t("每秒", "Per second"), Cell::from(format!("{rate:.1}"))),
-        (lang.t("累计收到", "Received"), thousands(sum(|line| line.received)).into()),
+        (lang.t("累计收到", "Received"), thousands(received).into()),
         (lang.t("排队", "Waiting"), Cell::link(thousands(waiting), "/console/topology")),
         (lang.t("最久等待", "Oldest"), format_duration(lang, oldest).into()),
         (

@@ -17,10 +17,11 @@ use super::{
         login_log,
         provisioning::{provision, revoke_identity},
         session,
+        site::{CONSOLE, safe_return_path},
         view::fault,
         viewer::Viewer,
     },
-    login::{safe_return_path, session_redirect},
+    login::session_redirect,
 };
 use auth::oidc::{LOGIN_TIMEOUT_SECONDS, NO_ACCOUNT, NO_PROVIDER, Provider, TOKEN};
 use errors::Fault;
@@ -88,7 +89,7 @@ pub(in super::super) async fn finish(State(console): State<Arc<Console>>, reques
 
 async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(String, String), Fault> {
     let provider = console.provider.as_ref().ok_or_else(not_found)?;
-    console.admit_login()?;
+    console.admit_login(CONSOLE)?;
     let fields = Fields::parse(query.as_bytes());
     let (store, keys) = (&console.hub.store, &console.hub.keys);
     let params = auth::oidc::Callback { state: fields.get("state"), code: fields.get("code"), error: fields.get("error") };
@@ -110,7 +111,7 @@ async fn enter(console: &Console, headers: &HeaderMap, query: &str) -> Result<(S
 
 /// Handles `POST /console/login/oidc/logout`: ends sessions at the provider's request (OpenID Connect Back-Channel Logout).
 pub(in super::super) async fn back_channel_logout(State(console): State<Arc<Console>>, body: axum::body::Body) -> Response {
-    let fields = Fields::parse(&read_limited(body, super::MAX_FORM_BYTES).await.unwrap_or_default());
+    let fields = Fields::parse(&read_limited(body, crate::form_errors::MAX_FORM_BYTES).await.unwrap_or_default());
     let result = async {
         let provider = console.provider.as_ref().ok_or_else(not_found)?;
         let (sid, origin) = provider.verify_logout_token(fields.get("logout_token")).await?;

@@ -11,8 +11,8 @@ use super::super::{
     i18n::Lang,
     names,
     pickup_status::PickupStatus,
-    record_fields::field_name,
-    view::{Cell, Page, format_timestamp, show},
+    record_fields::{dotted_path, field_name},
+    view::{Cell, Health, Page, format_timestamp, show},
     viewer::Viewer,
 };
 use errors::Fault;
@@ -34,17 +34,23 @@ async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
     let snapshot = console.dashboard_snapshot().await.map_err(|error| error.fault())?;
     let keys = api::repository::valid_key_counts(&console.hub.store, now).await.map_err(|error| error.fault())?;
     let row = |partner: &Partner| {
-        let days_left = partner.agreements.iter().map(|one| one.days_left(today)).min();
+        let days_left = partner
+            .agreements
+            .iter()
+            .filter(|one| one.valid_to >= today)
+            .chain(health::lapsed_agreements(partner))
+            .map(|one| one.days_left(today))
+            .min();
         vec![
             Cell::health(lang, health::receiver(lang, partner, &snapshot).health),
             Cell::link(lang.t(&partner.name, &partner.slug), format!("/console/partners/{}", partner.slug)),
-            endpoint(lang, partner.endpoint()).into(),
+            endpoint(lang, partner).into(),
             pickup_text(lang, partner, snapshot.pickups.get(&partner.slug)).into(),
             Cell::number(limit(lang, partner.rate_per_second.map(u32::from))),
             Cell::number(partner.requests_per_second),
             Cell::number(keys.get(&partner.slug).copied().unwrap_or_default()),
             Cell::number(partner.agreements.len()),
-            days_left.map_or_else(|| Cell::number("–"), days),
+            days_left.map_or_else(|| Cell::number("–"), |left| days(lang, left)),
         ]
     };
     let heads = lang.t(
@@ -60,7 +66,7 @@ async fn all(console: &Console, lang: Lang) -> Result<Page, Fault> {
 /// Describes whether a partner has fetched its deliveries, and how many are waiting. Data lake and webhook deliveries count as
 /// received on delivery.
 fn pickup_text(lang: Lang, partner: &Partner, pickup: Option<&PickupStatus>) -> String {
-    match (partner.endpoint(), pickup) {
+    match (partner.configured_endpoint, pickup) {
         (_, Some(pickup)) => pickup.text(lang),
         (Endpoint::Lake | Endpoint::Webhook | Endpoint::Connector(_), None) => {
             lang.t("推送即接收", "received on delivery").to_owned()
@@ -69,7 +75,8 @@ fn pickup_text(lang: Lang, partner: &Partner, pickup: Option<&PickupStatus>) -> 
     }
 }
 
-fn endpoint(lang: Lang, endpoint: Endpoint) -> &'static str {
+pub(super) fn endpoint(lang: Lang, partner: &Partner) -> &'static str {
+    let endpoint = partner.configured_endpoint;
     let zh = match endpoint {
         Endpoint::Lake => "大数据平台",
         Endpoint::Webhook => "推送",
@@ -78,6 +85,7 @@ fn endpoint(lang: Lang, endpoint: Endpoint) -> &'static str {
         Endpoint::Connector("sql") => "库表",
         Endpoint::Connector("spreadsheet") => "表格文件",
         Endpoint::Connector(_) => "消息队列",
+        Endpoint::None if partner.query.is_some() => return lang.t("核对查询", "queries"),
         Endpoint::None => "未配置地址",
     };
     lang.t(zh, endpoint.as_str())
@@ -87,8 +95,12 @@ fn limit(lang: Lang, rate: Option<u32>) -> String {
     rate.map_or_else(|| lang.t("不限", "no limit").to_owned(), |rate| rate.to_string())
 }
 
-fn days(left: i64) -> Cell {
-    Cell::count(left).with_style(if left < SOON_DAYS { "number bad" } else { "number" })
+pub(super) fn days(lang: Lang, left: i64) -> Cell {
+    if left < 0 {
+        return Cell::tag(lang.pick(format!("已过期 {} 天", -left), format!("expired {} days ago", -left)), Health::Bad)
+            .rank(left);
+    }
+    Cell::count(left).rank(left).with_style(if left < SOON_DAYS { "number bad" } else { "number" })
 }
 
 /// Formats the fields that a data sharing agreement covers as one line, each with its masking form in brackets. `listed` yields
@@ -102,8 +114,7 @@ pub(super) fn fields<'a>(
     let schema = console.hub.registry.latest(&dataset.into());
     let field = |path: &str| match lang {
         Lang::Zh => {
-            let dotted = |pointer: &str| pointer.trim_start_matches('/').replace("/*/", ".").replace('/', ".");
-            let definition = schema.and_then(|schema| schema.fields.iter().find(|field| dotted(&field.pointer) == path));
+            let definition = schema.and_then(|schema| schema.fields.iter().find(|field| dotted_path(&field.pointer) == path));
             definition.map_or_else(|| "其他字段".to_owned(), |field| field_name(lang, schema, &field.pointer))
         }
         Lang::En => path.to_owned(),

@@ -1,6 +1,7 @@
 //! The trace page of one record, from the source row to the delivery receipts. It shows each step with its reasons and
 //! payload, and which fields went to which receiver.
 
+mod deliveries;
 mod fields;
 
 use std::{collections::BTreeSet, sync::Arc};
@@ -16,11 +17,10 @@ use super::{
         Console,
         access::{DataAccess, divisions, not_found, shown_key},
         error_text,
-        form::{Fields, SubmittedForm},
+        form::Fields,
         i18n::{Lang, localized_term},
         names, pickup_status,
-        search::AWAITING_PICKUP,
-        view::{self, Cell, Form, Health, Input, Page, Part, division_name, format_timestamp, show},
+        view::{self, Cell, Health, Page, Part, division_name, format_timestamp, show},
         viewer::Viewer,
     },
     decisions,
@@ -36,12 +36,15 @@ use ledger::{
 };
 use model::event::stored_id;
 
+/// The display state of a delivery that its receiver has not fetched yet.
+const AWAITING_PICKUP: &str = "lying";
+
 /// The ledger entry kinds that identify a record. A record that the broker dead-lettered before routing has only its dead
 /// letter, or that dead letter's discard entry.
 const RECORD_KINDS: [Kind; 5] = [Kind::Received, Kind::Rejected, Kind::Parked, Kind::Delivered, Kind::Discarded];
 
 /// Handles `GET /console/records/{event}`: shows every step of a record from its source to the delivery receipts, with values
-/// masked.
+/// masked unless the user has given a reason.
 pub(in super::super) async fn one(
     State(console): State<Arc<Console>>,
     viewer: Viewer,
@@ -49,22 +52,7 @@ pub(in super::super) async fn one(
     RawQuery(query): RawQuery,
 ) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
-    show(&viewer, trace_page(&console, &viewer, &event, fields.get("object"), None).await)
-}
-
-/// Handles `POST /console/records/{event}`: shows every step of a record from its source to the delivery receipts, with values
-/// unmasked. The user must give a reason, which is written to the audit log.
-pub(in super::super) async fn unmask(
-    State(console): State<Arc<Console>>,
-    Path(event): Path<String>,
-    form: SubmittedForm,
-) -> Response {
-    let reason = form.viewer.need(Permission::Unmask).and_then(|()| form.fields.reason());
-    let page = match reason {
-        Ok(reason) => trace_page(&console, &form.viewer, &event, form.fields.get("object"), Some(reason)).await,
-        Err(fault) => Err(fault),
-    };
-    show(&form.viewer, page)
+    show(&viewer, trace_page(&console, &viewer, &event, fields.get("object"), viewer.unmask_reason.as_deref()).await)
 }
 
 /// Returns the processing steps and division code of the record event `event`, or `None` if the ID is not a record that the
@@ -105,12 +93,9 @@ async fn trace_page(console: &Console, viewer: &Viewer, event: &str, object: &st
     }
     let schema = console.hub.registry.latest(&first.dataset.as_str().into());
     let mut page = summary(console, lang, event, &division, &steps);
-    if reason.is_some() {
-        page = page
-            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log."));
-    }
     let delivered = steps.iter().filter_map(|step| step.detail["delivery"].as_str());
     let unfetched = pickup_status::unfetched(store, delivered).await.map_err(failed)?;
+    page = deliveries::add_table(console, lang, page, &steps, &unfetched).await.map_err(failed)?;
     let is_unfetched = |step: &TraceStep| {
         step.what == "delivered" && step.detail["delivery"].as_str().is_some_and(|id| unfetched.contains_key(id))
     };
@@ -120,11 +105,7 @@ async fn trace_page(console: &Console, viewer: &Viewer, event: &str, object: &st
     let declared = console.declared_names(&first.system, &first.dataset);
     let sent = steps.iter().any(|step| step.what == "delivered");
     page = compare(console, lang, page, schema, &declared, &payloads, ComparisonOptions { plain: reason.is_some(), sent });
-    if reason.is_none() && viewer.may(Permission::Unmask) {
-        let inputs = vec![Input::hidden("object", object), Input::reason(lang)];
-        let caption = lang.t("查看完整信息", "Show unmasked");
-        page = page.with(Form::post(caption, format!("/console/records/{event}"), inputs, caption));
-    }
+    page = super::unmask::offer(viewer, page);
     if viewer.may(Permission::Unmask) {
         for key in persons(&steps) {
             page = page.with(Part::Link {

@@ -15,7 +15,9 @@ use super::{
         access::{is_personal, personal_search_error},
         form::{Fields, SubmittedForm},
         i18n::{Lang, localized_term},
+        names, receivers,
         search::Hit,
+        table_params::{decrypt_search_term, encrypt_search_term},
         typed_input::normalize_input,
         view::{self, Cell, Form, Input, Page, division_name, format_timestamp, show},
         viewer::Viewer,
@@ -39,18 +41,28 @@ pub(in super::super) async fn find(State(console): State<Arc<Console>>, viewer: 
     if fields.non_empty("refused").is_some() {
         return view::fault(&viewer, &personal_search_error());
     }
-    search_page(&console, &viewer, fields.get("q")).await
+    let term = fields.non_empty("q").unwrap_or_else(|| decrypt_search_term(&console.hub.keys, fields.get("term")));
+    search_page(&console, &viewer, &term).await
 }
 
 /// Handles `POST /console/records`: searches for records by their key in the source system, and for other items by their
-/// number. POST keeps the search term out of URLs.
+/// number.
 pub(in super::super) async fn search(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
-    search_page(&console, &form.viewer, form.fields.get("q")).await
+    redirect_to_results(&console, &form.viewer, form.fields.get("q"))
 }
 
-pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -> Response {
+/// Redirects to the results for `term`, which is encrypted in the URL. The browser can then go back to them.
+pub(super) fn redirect_to_results(console: &Console, viewer: &Viewer, term: &str) -> Response {
+    if is_personal(term) {
+        return view::fault(viewer, &personal_search_error());
+    }
+    let term: String = url::form_urlencoded::byte_serialize(encrypt_search_term(&console.hub.keys, term).as_bytes()).collect();
+    Redirect::to(&format!("/console/records?term={term}")).into_response()
+}
+
+async fn search_page(console: &Console, viewer: &Viewer, key: &str) -> Response {
     let lang = viewer.lang;
-    let label = lang.t("案件编号、业务编号或其他编号", "Case number, source key or other number");
+    let label = lang.t("业务编号、申请编号或其他编号", "Case number, source key or other number");
     let inputs = vec![Input::line("q", label, if is_personal(key) { "" } else { key })];
     let form = Form::post(lang.t("查找", "Find"), "/console/records".to_owned(), inputs, lang.t("查找", "Find"));
     let mut page = Page::new(lang.t("数据记录", "Records")).with(form);
@@ -105,13 +117,21 @@ pub(super) async fn search_page(console: &Console, viewer: &Viewer, key: &str) -
 async fn others(console: &Console, viewer: &Viewer, number: &str) -> Result<Vec<NumberMatch>, Error> {
     let store = &console.hub.store;
     let mut found = by_number::find(store, viewer, number).await?;
-    if !viewer.may(Permission::Unmask) || !identity::repository::persons::is_person_key(store, number).await? {
+    if !viewer.may(Permission::Unmask) {
         return Ok(found);
     }
-    let keys = keys_of(store, number).await?;
-    if in_scope(console, viewer, &keys).await? {
-        let kind = viewer.lang.t("服务对象档案", "citizen file");
-        found.push(NumberMatch { kind, division: String::new(), href: format!("/console/citizens?key={number}") });
+    let persons = if identity::repository::persons::is_person_key(store, number).await? {
+        vec![number.into()]
+    } else {
+        let systems = console.hub.adapters.iter().map(|spec| spec.slug.as_str());
+        let references = systems.flat_map(|system| names::references_of_application(number).map(|reference| (system, reference)));
+        console.hub.index.by_references(&references.collect::<Vec<_>>()).await?
+    };
+    for person in persons {
+        if in_scope(console, viewer, &keys_of(store, person.as_str()).await?).await? {
+            let kind = viewer.lang.t("服务对象档案", "citizen file");
+            found.push(NumberMatch { kind, division: String::new(), href: format!("/console/citizens?key={person}") });
+        }
     }
     Ok(found)
 }
@@ -145,7 +165,10 @@ fn row(console: &Console, lang: Lang, hit: &Hit) -> Vec<Cell> {
         console.dataset(lang, &hit.dataset).into(),
         console.system(lang, &hit.system).into(),
         division_label.into(),
-        localized_term(lang, &hit.last).into(),
+        match hit.receivers.as_slice() {
+            [] => localized_term(lang, &hit.last).into(),
+            all => Cell::tag(receivers::summary(lang, all), receivers::health(all)),
+        },
         format_timestamp(hit.at).into(),
         Cell::link(lang.t("查看", &hit.event_id), link),
     ]

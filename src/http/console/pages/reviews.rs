@@ -3,6 +3,7 @@
 mod comparison;
 mod decide;
 mod outcome;
+mod stakes;
 
 use std::sync::Arc;
 
@@ -17,7 +18,6 @@ pub(super) use decide::answer;
 use super::super::{
     Console,
     access::{DataAccess, divisions, not_found},
-    form::SubmittedForm,
     i18n::Lang,
     view::{Button, Cell, Form, Input, Page, Part, format_timestamp, show},
     viewer::Viewer,
@@ -98,23 +98,9 @@ pub(super) fn reason_label(lang: Lang, reason: &str) -> String {
     lang.t(zh, reason).to_owned()
 }
 
-/// Handles `GET /console/reviews/{id}`: shows an identity review task with the two persons or records side by side, masked.
+/// Handles `GET /console/reviews/{id}`: shows an identity review task with the two persons or records side by side.
 pub(in super::super) async fn review(State(console): State<Arc<Console>>, viewer: Viewer, Path(id): Path<String>) -> Response {
-    show(&viewer, review_page(&console, &viewer, &id, None).await)
-}
-
-/// Handles `POST /console/reviews/{id}/unmask`: shows an identity review task with personal data unmasked. The user must give a
-/// reason, which is written to the audit log.
-pub(in super::super) async fn unmask_review(
-    State(console): State<Arc<Console>>,
-    Path(id): Path<String>,
-    form: SubmittedForm,
-) -> Response {
-    let page = match form.viewer.need(Permission::Unmask).and_then(|()| form.fields.reason()) {
-        Ok(reason) => review_page(&console, &form.viewer, &id, Some(reason)).await,
-        Err(fault) => Err(fault),
-    };
-    show(&form.viewer, page)
+    show(&viewer, review_page(&console, &viewer, &id, viewer.unmask_reason.as_deref()).await)
 }
 
 /// Loads the identity review task `id` with the two persons, or person and record, that it compares. Fails if the viewer may
@@ -148,6 +134,12 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
             &[lang.t("字段", "field"), lang.t("比较", "comparison")],
             compared.iter().map(|one| vec![field(lang, one.field).into(), comparison_label(lang, one).into()]).collect(),
         );
+    let page = stakes::add_table(console, viewer, page, item).await?;
+    if item.can_be_reopened() {
+        let caption = lang.t("撤销“非同一人”的认定，重新核实", "Undo \"different persons\" and review again");
+        let inputs = vec![Input::hidden("answer", "reopen"), Input::reason(lang)];
+        return Ok(page.with(Form::post(caption, format!("/console/reviews/{id}"), inputs, lang.t("撤销认定", "Undo"))));
+    }
     if item.state != "open" && !sides.can_assign_number {
         return Ok(page);
     }
@@ -157,16 +149,7 @@ async fn review_page(console: &Console, viewer: &Viewer, id: &str, reason: Optio
         }
         _ => page,
     };
-    let page = page.with(decision(lang, &sides, obsolete));
-    let caption = lang.t("查看完整信息", "Show unmasked");
-    Ok(match reason {
-        Some(_) => page
-            .note("good", lang.t("以上为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log.")),
-        None if viewer.may(Permission::Unmask) => {
-            page.with(Form::post(caption, format!("/console/reviews/{}/unmask", item.id), vec![Input::reason(lang)], caption))
-        }
-        None => page,
-    })
+    Ok(super::unmask::offer(viewer, page.with(decision(lang, &sides, obsolete))))
 }
 
 /// Creates the empty page of an identity review task, with a warning if `obsolete` says that the source has since reverted or

@@ -1,6 +1,7 @@
 //! The list of household asset verifications, with the number of answered and overdue queries for each.
 
 pub(super) mod detail;
+mod report;
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -34,11 +35,17 @@ struct ProviderStatus {
     unfetched: i64,
     /// Whether the queries are in a mailbox that the provider has no credentials for.
     lacks_access: bool,
+    /// Number of queries whose deadline passed without an answer.
+    expired: i64,
     due_at: i64,
     fault: String,
 }
 
 impl ProviderStatus {
+    fn is_late(&self) -> bool {
+        self.expired > 0 || self.waiting > 0 && self.due_at < clock::millis()
+    }
+
     fn cell(&self, lang: Lang) -> Cell {
         let (health, text) = match self {
             Self { all: 0, .. } => (Health::Idle, lang.t("未查询", "not queried")),
@@ -47,6 +54,7 @@ impl ProviderStatus {
             Self { waiting: 1.., due_at, .. } if *due_at < clock::millis() => (Health::Bad, lang.t("未发出", "not sent")),
             Self { waiting: 1.., tried: 0, .. } => (Health::Warn, lang.t("未发出", "not sent")),
             Self { waiting: 1.., .. } => (Health::Warn, lang.t("等待答复", "waits")),
+            Self { expired: 1.., fault, .. } if fault.is_empty() => (Health::Bad, lang.t("已逾期", "late")),
             Self { all, answered, fault, .. } if answered == all && !fault.is_empty() => {
                 (Health::Warn, lang.t("更正被拒绝", "correction refused"))
             }
@@ -74,17 +82,26 @@ async fn provider_statuses(store: &Store, request: &str) -> Result<BTreeMap<Stri
                 one.tried += i64::from(query.attempts > 0);
                 one.due_at = if one.due_at == 0 { query.due_at } else { one.due_at.min(query.due_at) };
             }
-            _ => one.fault = query.fault,
+            state => {
+                if state == "EXPIRED" {
+                    (one.expired, one.due_at) = (one.expired + 1, query.due_at);
+                }
+                one.fault = query.fault;
+            }
         }
     }
     Ok(all)
 }
 
+/// Decrypts a request's members. There are none once its details are destroyed.
+fn members(console: &Console, sealed: &str) -> Vec<Subject> {
+    console.hub.keys.open(sealed).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
+}
+
 /// Returns a household's label: the masked name of its first member, and the member count if there are several. `sealed` is the
 /// encrypted member list. Returns a dash if the list is empty or unreadable.
 fn household(console: &Console, sealed: &str) -> String {
-    let members: Vec<Subject> =
-        console.hub.keys.open(sealed).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
+    let members = members(console, sealed);
     match members.as_slice() {
         [] => "–".to_owned(),
         [one] => mask(&one.name),
@@ -175,7 +192,7 @@ mod tests {
         assert_eq!(state(Lang::En, &rows[0].state), "reported, details destroyed");
         assert_eq!([rows[0].queries, rows[0].answered, rows[0].overdue], [2, 1, 1], "asked, answered, late");
         let banks = provider_statuses(&store, "HD1").await.unwrap();
-        assert_eq!(["ABC", "ICBC"].map(|bank| banks[bank].cell(Lang::En).text), ["no answer", "answered"]);
+        assert_eq!(["ABC", "ICBC"].map(|bank| banks[bank].cell(Lang::En).text), ["late", "answered"]);
         // A query that the hub never sent does not count against the bank, before or after it expires.
         let sql = "UPDATE verification_query SET state = $1, fault = $2, attempts = $3 WHERE provider = 'ABC'";
         for (now, fault, attempts, late, shown) in [

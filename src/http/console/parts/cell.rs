@@ -13,7 +13,19 @@ pub(in super::super) struct Cell {
     pub look: &'static str,
     /// The sort key, for cells whose text does not sort correctly.
     pub rank: Option<i64>,
+    /// The checkbox that selects this cell's row.
+    pub choice: Option<RowChoice>,
 }
+
+/// The checkbox of a table row. The page's selection form submits it as `row.<id>`.
+#[derive(Debug, Clone)]
+pub(in super::super) struct RowChoice {
+    pub id: String,
+    pub is_checked: bool,
+}
+
+/// The style of a cell that holds a login name, to which the page adds the officer's own name.
+pub(in super::super) const OFFICER: &str = "officer";
 
 impl Cell {
     pub fn link(text: impl Into<String>, href: impl Into<String>) -> Self {
@@ -51,7 +63,30 @@ impl Cell {
         Self::from(text).with_style("code")
     }
 
+    pub fn officer(login: &str) -> Self {
+        Self::from(login).with_style(OFFICER)
+    }
+
+    /// Adds the checkbox that selects this cell's row.
+    pub fn selectable(self, id: &str) -> Self {
+        Self { choice: Some(RowChoice { id: id.to_owned(), is_checked: false }), ..self }
+    }
+
+    pub fn is_tag(&self) -> bool {
+        self.look.starts_with("state")
+    }
+
+    /// Returns the CSS class of the element around the value. A tag has its colour on an element of its own.
+    pub fn class(&self) -> &str {
+        if self.is_tag() { "tag" } else { self.look }
+    }
+
     pub fn health(lang: Lang, health: Health) -> Self {
+        Self::tag(health.word(lang), health)
+    }
+
+    /// Creates a status tag with the colour of `health`.
+    pub fn tag(text: impl Into<String>, health: Health) -> Self {
         let style = match health {
             Health::Bad => "state fail",
             Health::Warn => "state warn",
@@ -59,7 +94,7 @@ impl Cell {
             Health::Idle => "state idle",
             Health::Healthy => "state ok",
         };
-        Self::from(health.word(lang)).with_style(style).rank(health as i64)
+        Self::from(text.into()).with_style(style).rank(health as i64)
     }
 }
 

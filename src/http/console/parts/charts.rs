@@ -48,6 +48,7 @@ pub(in super::super) struct Tile {
     pub x: i32,
     pub y: i32,
     pub name: String,
+    pub full_name: String,
     pub number: i64,
     /// Shading level, from 0 to 4.
     pub level: u8,

@@ -22,6 +22,17 @@ impl Input {
         Self::Line { name, label: label.to_owned(), value: value.to_owned(), kind: "date", fill: "off", needed: false }
     }
 
+    /// Creates a drop-down list from (value, label) pairs, with the value `chosen` selected.
+    pub fn choice(name: &'static str, label: &str, options: impl IntoIterator<Item = (String, String)>, chosen: &str) -> Self {
+        let option = |(value, label): (String, String)| (value.clone(), label, value == chosen);
+        Self::Choice { name, label: label.to_owned(), options: options.into_iter().map(option).collect() }
+    }
+
+    /// Creates the required field for an officer's remark on a case.
+    pub fn opinion(lang: Lang) -> Self {
+        Self::reason_with_label(lang.t("办理意见（记入审计日志）", "Remark (written to the audit log)"))
+    }
+
     /// Creates a password field. `fill` is its `autocomplete` value.
     pub fn secret(name: &'static str, label: &str, fill: &'static str) -> Self {
         Self::Line { name, label: label.to_owned(), value: String::new(), kind: "password", fill, needed: true }

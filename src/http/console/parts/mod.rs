@@ -1,6 +1,7 @@
-//! The building blocks of console pages. One template renders them all, so keyboard navigation and phone layout work the same
-//! on every page.
+//! The building blocks of console pages. Each has a template in `templates/components`, so keyboard navigation and
+//! phone layout work the same on every page.
 
+mod bar_chart;
 mod cell;
 mod charts;
 mod form;
@@ -10,11 +11,12 @@ mod part;
 mod table;
 
 pub(super) use self::{
-    cell::{Cell, thousands},
+    bar_chart::BarChart,
+    cell::{Cell, OFFICER, thousands},
     charts::{Bar, Curve, Dot, Edge, Node, Tile},
     form::{Button, Form, Input},
     health::Health,
     page::Page,
-    part::{Card, ComparisonCard, Part, Step, WorkCard},
+    part::{Card, ComparisonCard, Part, Rendered, Step, WorkCard},
     table::{Table, TableControls},
 };

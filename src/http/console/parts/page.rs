@@ -2,7 +2,8 @@
 
 use std::{borrow::Borrow, collections::BTreeMap};
 
-use super::{super::i18n::Lang, cell::Cell, part::Part, table::Table};
+use super::{cell::Cell, form::Input, part::Part, table::Table};
+use crate::{fields::RejectedForm, i18n::Lang};
 
 /// A page as a list of parts, before it is rendered.
 pub(in super::super) struct Page {
@@ -19,6 +20,10 @@ pub(in super::super) struct Page {
     widths: BTreeMap<usize, &'static str>,
     /// The anchor names that tabs link to, by part index.
     anchors: BTreeMap<usize, String>,
+    /// The index of the form that submits the selected table rows.
+    selection_form: Option<usize>,
+    /// The error of a submitted form, with the form's index if the page still has it.
+    form_error: Option<(Option<usize>, String)>,
 }
 
 impl Page {
@@ -32,6 +37,8 @@ impl Page {
             forward_to: None,
             widths: BTreeMap::new(),
             anchors: BTreeMap::new(),
+            selection_form: None,
+            form_error: None,
         }
     }
 
@@ -53,6 +60,74 @@ impl Page {
     /// Sets an anchor at the next part, so that a tab can link to it.
     pub fn anchor(mut self, name: &str) -> Self {
         self.anchors.insert(self.parts.len(), name.to_owned());
+        self
+    }
+
+    /// Puts the form that submits the selected rows above the last table. A page has at most one, and no widths or anchors.
+    pub fn with_selection_form(mut self, form: Part) -> Self {
+        let index = self.parts.iter().rposition(|part| matches!(part, Part::Table(_))).unwrap_or(self.parts.len());
+        self.parts.insert(index, form);
+        self.selection_form = Some(index);
+        self
+    }
+
+    pub fn is_selection_form(&self, index: impl Borrow<usize>) -> bool {
+        self.selection_form == Some(*index.borrow())
+    }
+
+    /// Shows the error of a submitted form at that form, and restores what the user had entered, except for passwords.
+    pub fn restore(&mut self, rejected: &RejectedForm) {
+        let fields = &rejected.fields;
+        let mut at = None;
+        for (index, part) in self.parts.iter_mut().enumerate() {
+            match part {
+                Part::Form(form) if form.action == rejected.action && fields.get("part").parse() == Ok(index) => {
+                    at = Some(index);
+                    for input in &mut form.inputs {
+                        match input {
+                            Input::Line { name, value, kind, .. } if *kind != "password" => fields.get(name).clone_into(value),
+                            Input::Choice { name, options, .. } => {
+                                options.iter_mut().for_each(|(value, _, is_chosen)| *is_chosen = value == fields.get(name));
+                            }
+                            _ => {}
+                        }
+                    }
+                }
+                Part::Table(table) => {
+                    for choice in table.rows.iter_mut().flatten().filter_map(|cell| cell.choice.as_mut()) {
+                        choice.is_checked = fields.selected_rows().any(|id| id == choice.id);
+                    }
+                }
+                _ => {}
+            }
+        }
+        self.form_error = Some((at, rejected.message.clone()));
+    }
+
+    pub fn error_of(&self, index: impl Borrow<usize>) -> Option<&str> {
+        self.form_error.as_ref().filter(|(at, _)| *at == Some(*index.borrow())).map(|(_, error)| error.as_str())
+    }
+
+    pub fn error_without_form(&self) -> Option<&str> {
+        self.form_error.as_ref().filter(|(at, _)| at.is_none()).map(|(_, error)| error.as_str())
+    }
+
+    pub fn link(self, text: &str, href: impl Into<String>) -> Self {
+        self.with(Part::Link { text: text.to_owned(), href: href.into() })
+    }
+
+    /// Adds a table whose headings are separated by `|`, with the text `none` to show if it is empty.
+    pub fn list(self, caption: &str, heads: &str, rows: impl IntoIterator<Item = Vec<Cell>>, none: &str) -> Self {
+        self.table_or(caption, &heads.split('|').collect::<Vec<_>>(), rows.into_iter().collect(), none)
+    }
+
+    /// Adds a row of totals to the last table.
+    pub fn with_total(mut self, total: Vec<Cell>) -> Self {
+        if let Some(Part::Table(table)) =
+            self.parts.last_mut().filter(|part| matches!(part, Part::Table(one) if !one.rows.is_empty()))
+        {
+            table.total = total;
+        }
         self
     }
 

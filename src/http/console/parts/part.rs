@@ -1,6 +1,7 @@
 //! Every kind of part that the template can show.
 
 use super::{
+    bar_chart::BarChart,
     cell::Cell,
     charts::{Bar, Curve, Edge, Node, Tile},
     form::{Button, Form, Input},
@@ -45,6 +46,22 @@ pub(in super::super) struct ComparisonCard {
     pub rows: Vec<(String, String, bool)>,
 }
 
+/// HTML that only a template can produce, so that its values are escaped.
+pub(in super::super) struct Rendered(String);
+
+impl Rendered {
+    pub fn of(template: &impl askama::Template) -> Result<Self, errors::Fault> {
+        template
+            .render()
+            .map(Self)
+            .map_err(|error| errors::Fault::new(db::FAILED, format!("the page cannot be rendered: {error}")))
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
 /// A building block of a page.
 pub(in super::super) enum Part {
     Note {
@@ -60,13 +77,9 @@ pub(in super::super) enum Part {
     /// Tabs that link to anchors on the page, as (label, href).
     Tabs(Vec<(String, String)>),
     Works(Vec<WorkCard>),
-    /// A bar chart with one bar per day or hour. The values are also listed as text for screen readers.
-    Days {
-        caption: String,
-        bars: Vec<Bar>,
-        from: String,
-        to: String,
-    },
+    Chart(BarChart),
+    /// The output of a template of its own, for content that the shared components cannot show.
+    Rendered(Rendered),
     /// A line chart of daily values.
     Curve(Curve),
     /// A horizontal bar chart.
@@ -117,6 +130,12 @@ impl Form {
     pub fn get(caption: &str, action: &str, inputs: Vec<Input>, button: &str) -> Part {
         let buttons = vec![Button { name: "", value: "", label: button.to_owned() }];
         Part::Form(Self { caption: caption.to_owned(), action: action.to_owned(), method: "get", inputs, buttons })
+    }
+
+    /// Creates a POST form whose buttons, given as value and label, set the field `deed`. Enter presses the first.
+    pub fn actions(caption: &str, action: String, inputs: Vec<Input>, buttons: &[(&'static str, &str)]) -> Part {
+        let buttons = buttons.iter().map(|(value, label)| Button { name: "deed", value, label: (*label).to_owned() }).collect();
+        Part::Form(Self { caption: caption.to_owned(), action, method: "post", inputs, buttons })
     }
 
     /// Creates a POST form with one button, for actions.

@@ -10,6 +10,8 @@ pub(in super::super) struct Table {
     pub caption: String,
     pub heads: Vec<String>,
     pub rows: Vec<Vec<Cell>>,
+    /// The row of totals, which stays last whatever the order. It is empty if there is none.
+    pub total: Vec<Cell>,
     /// The text shown if there are no rows.
     pub none: String,
     pub tools: Option<Box<TableControls>>,
@@ -45,10 +47,6 @@ pub(in super::super) struct TableControls {
 }
 
 impl TableControls {
-    pub fn sort(&self, column: impl Borrow<usize>) -> &str {
-        self.sorts.get(*column.borrow()).map_or("", String::as_str)
-    }
-
     /// Returns a column's `aria-sort` value.
     pub fn order(&self, column: impl Borrow<usize>) -> &'static str {
         match self.sorted {
@@ -65,9 +63,18 @@ impl TableControls {
 }
 
 impl Table {
+    pub fn rows_with_total(&self) -> impl Iterator<Item = &Vec<Cell>> {
+        self.rows.iter().chain(Some(&self.total).filter(|total| !total.is_empty()))
+    }
+
     /// Returns a column's heading. The phone layout shows it next to each cell.
     pub fn head(&self, column: impl Borrow<usize>) -> &str {
         self.heads.get(*column.borrow()).map_or("", String::as_str)
+    }
+
+    /// Returns the URL that sorts by a column, or an empty string if it cannot be sorted.
+    pub fn sort_url(&self, column: impl Borrow<usize>) -> &str {
+        self.tools.as_ref().and_then(|tools| tools.sorts.get(*column.borrow())).map_or("", String::as_str)
     }
 
     /// Returns whether a column is numeric, so that its heading is aligned with the numbers.

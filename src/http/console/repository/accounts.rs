@@ -1,5 +1,7 @@
 //! The tables `console_user` and `console_session`.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
 use crate::password::INITIAL_PASSWORD_SUFFIX;
@@ -18,9 +20,13 @@ pub struct Account {
     pub locked_until: i64,
     /// The login method: `hub` (local password) or `provider` (OIDC).
     pub login: &'static str,
+    /// The user's own name, or empty.
+    pub display_name: String,
+    /// The slug of the partner whose portal the account opens, or empty.
+    pub partner: String,
 }
 
-const COLUMNS: &str = "name, role, division, state, created_at, locked_until, origin";
+const COLUMNS: &str = "name, role, division, state, created_at, locked_until, origin, display_name, partner";
 
 fn account(row: &Row) -> Account {
     Account {
@@ -31,6 +37,8 @@ fn account(row: &Row) -> Account {
         created_at: row.int(4),
         locked_until: row.int(5),
         login: if row.text(6).is_empty() { "hub" } else { "provider" },
+        display_name: row.text(7),
+        partner: row.text(8),
     }
 }
 
@@ -47,12 +55,13 @@ fn grant(row: &Row) -> Grant {
 
 /// An administrator's change to an account. `password` is a password hash, and `totp` an encrypted TOTP secret.
 pub enum AccountChange<'a> {
-    Add { role: Role, division: &'a str, password: String, totp: String, at: i64 },
+    Add { role: Role, division: &'a str, partner: &'a str, password: String, totp: String, at: i64 },
     Reset { password: String, totp: String },
     Disable,
     Enable,
     Assign { role: Role, division: &'a str },
     Bind { origin: String },
+    Rename { display_name: &'a str },
 }
 
 /// Applies a change to the console account `name`, and returns the account's resulting name, role and division. Returns `None`
@@ -60,10 +69,10 @@ pub enum AccountChange<'a> {
 /// method.
 pub async fn apply(tx: &mut Tx, name: &str, change: AccountChange<'_>) -> Result<Option<Grant>, Error> {
     let (sql, args): (&str, Vec<Arg>) = match change {
-        AccountChange::Add { role, division, password, totp, at } => (
-            "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at) \
-               VALUES ($1, $2, $3, $4, $5, 0, 'active', 0, 0, $6) ON CONFLICT (name) DO NOTHING",
-            vec![name.into(), role.as_str().into(), division.into(), password.into(), totp.into(), at.into()],
+        AccountChange::Add { role, division, partner, password, totp, at } => (
+            "INSERT INTO console_user (name, role, division, password, totp, totp_step, state, failures, locked_until, created_at, partner) \
+             VALUES ($1, $2, $3, $4, $5, 0, 'active', 0, 0, $6, $7) ON CONFLICT (name) DO NOTHING",
+            vec![name.into(), role.as_str().into(), division.into(), password.into(), totp.into(), at.into(), partner.into()],
         ),
         AccountChange::Reset { password, totp } => (
             "UPDATE console_user SET password = $2, totp = $3, totp_step = 0, state = 'active', failures = 0, locked_until = 0 \
@@ -75,9 +84,12 @@ pub async fn apply(tx: &mut Tx, name: &str, change: AccountChange<'_>) -> Result
             ("UPDATE console_user SET state = 'active', failures = 0, locked_until = 0 WHERE name = $1", vec![name.into()])
         }
         AccountChange::Assign { role, division } => (
-            "UPDATE console_user SET role = $2, division = $3 WHERE name = $1 AND origin = ''",
+            "UPDATE console_user SET role = $2, division = $3 WHERE name = $1 AND origin = '' AND partner = ''",
             vec![name.into(), role.as_str().into(), division.into()],
         ),
+        AccountChange::Rename { display_name } => {
+            ("UPDATE console_user SET display_name = $2 WHERE name = $1", vec![name.into(), display_name.into()])
+        }
         AccountChange::Bind { origin } => (
             "UPDATE console_user SET origin = $2 WHERE name = $1 AND origin <> '' \
                AND NOT EXISTS (SELECT 1 FROM console_user o WHERE o.origin = $2 AND o.name <> $1)",
@@ -99,6 +111,12 @@ pub async fn names(store: &Store) -> Result<Vec<String>, Error> {
     let sql = "SELECT name FROM console_user";
     let rows = store.read(sql, &[]).await?;
     Ok(rows.iter().map(|row| row.text(0)).collect())
+}
+
+/// Returns the users' own names by login name, for the accounts that have one.
+pub async fn display_names(store: &Store) -> Result<BTreeMap<String, String>, Error> {
+    let rows = store.read("SELECT name, display_name FROM console_user WHERE display_name <> ''", &[]).await?;
+    Ok(rows.iter().map(|row| (row.text(0), row.text(1))).collect())
 }
 
 /// Returns whether any active account exists.
@@ -124,10 +142,10 @@ pub async fn credentials(store: &Store, name: &str) -> Result<Option<Credentials
     let rows = store.read(&sql, &[name.into()]).await?;
     Ok(rows.first().map(|row| Credentials {
         account: account(row),
-        password_hash: row.text(7),
-        encrypted_totp: row.text(8),
-        totp_step: row.int(9),
-        failures: row.int(10),
+        password_hash: row.text(9),
+        encrypted_totp: row.text(10),
+        totp_step: row.int(11),
+        failures: row.int(12),
     }))
 }
 
@@ -228,12 +246,13 @@ pub struct Session {
     pub division: String,
     /// Whether the password is still the one set by an administrator.
     pub has_initial_password: bool,
+    pub partner: String,
 }
 
 /// Loads the console session `id` with its account's role and division. Returns `None` if the session does not exist or the
 /// account is disabled. Expiry is not checked.
 pub async fn session(store: &Store, id: &str) -> Result<Option<Session>, Error> {
-    let sql = "SELECT s.name, s.csrf, s.created_at, s.seen_at, u.role, u.division, u.password FROM console_session s \
+    let sql = "SELECT s.name, s.csrf, s.created_at, s.seen_at, u.role, u.division, u.password, u.partner FROM console_session s \
                JOIN console_user u ON u.name = s.name WHERE s.id = $1 AND u.state = 'active'";
     let rows = store.read(sql, &[id.into()]).await?;
     Ok(rows.first().map(|row| Session {
@@ -244,6 +263,7 @@ pub async fn session(store: &Store, id: &str) -> Result<Option<Session>, Error> 
         role: Role::parse(row.str(4)),
         division: row.text(5),
         has_initial_password: row.str(6).ends_with(INITIAL_PASSWORD_SUFFIX),
+        partner: row.text(7),
     }))
 }
 

@@ -1,10 +1,10 @@
 //! Reads that join the tables of several other crates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 
-use db::{Error, Store};
+use db::{Arg, Error, Store};
 
 /// SQL that selects which of the given deliveries are still unfetched, with the time each was stored.
 const UNFETCHED_SQL: &str = "SELECT delivery_id, at FROM mailbox \
@@ -21,6 +21,12 @@ pub async fn unfetched<'a>(store: &Store, ids: impl Iterator<Item = &'a str>) ->
     }
     let rows = store.read(UNFETCHED_SQL, &[Value::Array(ids).to_string().into()]).await?;
     Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
+}
+
+/// Returns those of the dead letters `ids` that were filed after `at`, in Unix milliseconds.
+pub async fn dead_letters_after(store: &Store, ids: &[String], at: i64) -> Result<BTreeSet<String>, Error> {
+    let sql = "SELECT id FROM dead WHERE id IN (SELECT value ->> 0 FROM {rows}) AND at > $2";
+    Ok(store.read(sql, &[Arg::rows(ids), at.into()]).await?.iter().map(|row| row.text(0)).collect())
 }
 
 /// An access entry in the audit log.

@@ -3,3 +3,4 @@
 pub mod accounts;
 pub mod approvals;
 pub mod joins;
+pub mod portal;

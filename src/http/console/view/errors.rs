@@ -3,7 +3,8 @@
 use axum::http::StatusCode;
 
 use super::super::{
-    BAD_ACCOUNT, COUNT_CHANGED, FORBIDDEN, FOREIGN_FORM, FOUR_EYES, LOGIN, NOT_FOUND, TOO_MANY, WRONG_ACCOUNT, i18n::Lang, oidc,
+    BAD_ACCOUNT, COUNT_CHANGED, FORBIDDEN, FOREIGN_FORM, FOUR_EYES, INVALID_CHOICE, LOGIN, NO_REASON, NOT_FOUND, TOO_MANY,
+    WRONG_ACCOUNT, i18n::Lang, oidc,
 };
 use errors::Fault;
 use identity::index::{self, manual};
@@ -12,7 +13,9 @@ use identity::index::{self, manual};
 /// the generic text.
 pub(in super::super) fn chinese_message(lang: Lang, fault: &Fault) -> Option<&'static str> {
     let text = match fault.code {
-        BAD_ACCOUNT | FORBIDDEN | NOT_FOUND | WRONG_ACCOUNT | db::WRITE_CONFLICT if specific_message(fault).is_some() => {
+        BAD_ACCOUNT | FORBIDDEN | INVALID_CHOICE | NO_REASON | NOT_FOUND | WRONG_ACCOUNT | db::WRITE_CONFLICT
+            if specific_message(fault).is_some() =>
+        {
             specific_message(fault)?
         }
         disputes::NO_FIELD => "该字段没有推送给任何对接单位，请选择已推送的字段",
@@ -23,7 +26,7 @@ pub(in super::super) fn chinese_message(lang: Lang, fault: &Fault) -> Option<&'s
         FOREIGN_FORM => "表单不是来自本次会话的页面，请重新打开页面后再提交",
         TOO_MANY => "请求过于频繁，请稍候几秒再试",
         NOT_FOUND => "在您可查看的行政区划内没有这一项",
-        super::super::NO_REASON => "请填写理由，至少四个字，理由将记入审计日志",
+        NO_REASON => "请填写理由，至少四个字，理由将记入审计日志",
         COUNT_CHANGED => "数量已变化，未作任何操作，请重新核对",
         FOUR_EYES => "申请人不能审批自己的申请",
         super::super::PERSONAL_SEARCH => "此处不能按身份证号或手机号查找，请使用业务编号，或到“服务对象档案”查询",
@@ -78,12 +81,29 @@ fn specific_message(fault: &Fault) -> Option<&'static str> {
         "the account of this name is bound to another issuer or subject" => {
             "该账号名已绑定另一个统一身份：可能是认证平台更换了地址，或另有同名人员。请联系管理员核实后重新绑定"
         }
+        "the reason is too long" => "理由不能超过 200 字",
+        "the code has already been used" => "这个验证码刚才已经用过，请等验证器显示下一个验证码",
+        "the display name is too long" => "姓名不能超过 40 字",
+        "the account is disabled" => "该账号已停用，须先启用",
+        "the account was changed after this page was loaded" => "该账号刚刚已经重置或修改，本次未作任何操作",
+        "no row was selected" => "请先在列表中勾选",
+        "too many alerts were selected" => "一次最多办理 1,000 条，请缩小筛选范围",
+        "an officer of a higher office has taken the alert" => "这条预警已由上级民政部门的经办人接办",
+        "you cannot answer your own dispute" => "申请人不能答复自己提出的更正申请",
+        "you cannot change your own role" => "不能变更本人的角色和区划",
+        "no partner was chosen" => "请先选择对接单位",
+        "no ruling was chosen" => "请先选择处理结论",
+        "the transport cannot carry a test event" => "当前对接方式不支持测试事件",
+        "the public key is invalid" => "公钥格式不正确，请粘贴生成密钥时得到的整行公钥",
+        "the key is retired, or four keys are valid" => "该公钥已停用，或已有四把有效密钥，请先停用一把",
+        "the first key needs a conformance certificate" => "第一把密钥须通过联调后由平台运维人员登记",
+        "the last valid key cannot be retired" => "这是唯一有效的密钥，请先登记新密钥",
+        "nobody can be reminded now" => "没有可催办的单位：刚刚已经发出过查询，或授权已失效",
         "no answer was chosen" => "请先选择答复结论",
         "you cannot disable your own account" => "不能停用本人的账号",
         "this needs a province-wide account" => "此项工作须由省级账号办理",
         "the alert is assigned to a higher office" => "这条预警由上级民政部门办理",
         "no township was chosen" => "请先选择要转办的乡镇（街道）",
-        "no answer is outstanding, or the authorisation has ended" => "已无待答复的查询，或授权已失效，不能催办",
         _ => return None,
     })
 }
@@ -111,10 +131,9 @@ pub(super) fn status(fault: &Fault) -> StatusCode {
 mod tests {
     use super::*;
 
-    /// The generic write conflict message would wrongly tell the officer to try again.
     #[test]
     fn impossible_reminder_has_a_specific_message() {
-        let fault = Fault::new(db::WRITE_CONFLICT, "no answer is outstanding, or the authorisation has ended");
-        assert!(chinese_message(Lang::Zh, &fault).is_some_and(|text| text.contains("不能催办")));
+        let fault = Fault::new(crate::INVALID_CHOICE, "nobody can be reminded now");
+        assert!(chinese_message(Lang::Zh, &fault).is_some_and(|text| text.contains("没有可催办的单位")));
     }
 }

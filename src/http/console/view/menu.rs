@@ -1,6 +1,6 @@
 //! The navigation menu: the pages that the viewer may open, grouped by task, with counts of pending work.
 
-use super::super::{parts::thousands, viewer::Viewer};
+use super::super::{parts::thousands, site, viewer::Viewer};
 use auth::role::Permission;
 
 /// A group of menu entries.
@@ -12,6 +12,7 @@ pub(super) struct Group {
 pub(super) struct Entry {
     pub(super) path: &'static str,
     pub(super) label: &'static str,
+    pub(super) chinese_label: &'static str,
     pub(super) here: bool,
     /// The formatted count of pending work, or empty for none.
     pub(super) waits: String,
@@ -30,6 +31,8 @@ pub(in super::super) const ENTRIES: [(&str, &str, &[MenuItemSpec]); 4] = [
             ("/console/alerts", "监管预警", "Alerts", None),
             ("/console/reviews", "人员核实", "Identity review", Some(Permission::Decide)),
             ("/console/checks", "家庭经济状况核对", "Verification", None),
+            ("/console/settlements", "医疗救助", "Medical assistance", None),
+            ("/console/services", "社区服务", "Community services", None),
             ("/console/disputes", "数据更正", "Corrections", None),
             ("/console/disasters", "灾情", "Disasters", None),
         ],
@@ -69,6 +72,20 @@ pub(in super::super) const ENTRIES: [(&str, &str, &[MenuItemSpec]); 4] = [
     ),
 ];
 
+const PORTAL_ENTRIES: [(&str, &str, &[MenuItemSpec]); 1] = [(
+    "对接单位门户",
+    "Partner portal",
+    &[
+        ("/portal", "对接概况", "Overview", None),
+        ("/portal/deliveries", "推送记录", "Deliveries", None),
+        ("/portal/reconciliation", "每日对账", "Reconciliation", None),
+        ("/portal/agreements", "共享协议", "Agreements", None),
+        ("/portal/keys", "签名密钥", "Keys", None),
+        ("/v1/docs", "接口文档", "API reference", None),
+        ("/portal/password", "修改密码", "Change password", None),
+    ],
+)];
+
 /// Formats the number of pending work items to show beside the menu entry with this `path`. Returns an empty string if there
 /// are none.
 fn waits(viewer: &Viewer, path: &str) -> String {
@@ -83,8 +100,8 @@ fn waits(viewer: &Viewer, path: &str) -> String {
 }
 
 /// Returns whether `path` is the menu entry's page or a page under it.
-pub(super) fn is_under_entry(path: &str, entry: &str) -> bool {
-    path == entry || entry != "/console" && path.strip_prefix(entry).is_some_and(|rest| rest.starts_with('/'))
+fn is_under_entry(path: &str, entry: &str) -> bool {
+    path == entry || entry != site::base_of(entry) && path.strip_prefix(entry).is_some_and(|rest| rest.starts_with('/'))
 }
 
 pub(super) fn groups(viewer: &Viewer) -> Vec<Group> {
@@ -97,11 +114,14 @@ pub(super) fn groups(viewer: &Viewer) -> Vec<Group> {
             .map(|(path, zh, en, _)| Entry {
                 path,
                 label: viewer.lang.t(zh, en),
+                chinese_label: zh,
                 here: is_under_entry(page, path),
                 waits: waits(viewer, path),
             })
             .collect::<Vec<_>>()
     };
-    let groups = ENTRIES.iter().map(|(zh, en, specs)| Group { name: viewer.lang.t(zh, en), entries: of(specs) });
+    let groups = if viewer.is_in_portal() { &PORTAL_ENTRIES[..] } else { &ENTRIES[..] }
+        .iter()
+        .map(|(zh, en, specs)| Group { name: viewer.lang.t(zh, en), entries: of(specs) });
     groups.filter(|group| !group.entries.is_empty()).collect()
 }

@@ -5,7 +5,10 @@ use crate::repository;
 use db::{Error, Store};
 use model::clock;
 
-const HOUR: i64 = 3_600_000;
+const MINUTE: i64 = 60_000;
+const HOUR: i64 = 60 * MINUTE;
+/// The period that one point of the backlog chart covers.
+pub const BACKLOG_MINUTES: i64 = 15;
 /// Number of hours shown.
 pub const SHOWN: i64 = 24;
 
@@ -23,7 +26,40 @@ pub struct HourlyTraffic {
 /// # Errors
 /// The database failed.
 pub async fn record_snapshot(store: &Store) -> Result<(), Error> {
+    let minute = clock::millis().div_euclid(MINUTE);
+    repository::record_backlog(store, minute, minute - SHOWN * 60).await?;
     record_snapshot_at(store, clock::millis().div_euclid(HOUR)).await
+}
+
+/// The highest backlog during [`BACKLOG_MINUTES`] from `start`, which is in Unix milliseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Backlog {
+    pub start: i64,
+    pub messages: i64,
+}
+
+/// Returns the backlog of all queues over the last 24 hours, oldest first.
+///
+/// # Errors
+/// The database failed.
+pub async fn recent_backlog(store: &Store) -> Result<Vec<Backlog>, Error> {
+    let last = clock::millis().div_euclid(MINUTE * BACKLOG_MINUTES);
+    let first = last - SHOWN * 60 / BACKLOG_MINUTES + 1;
+    let samples = repository::backlog_since(store, first * BACKLOG_MINUTES).await?;
+    let backlog = |minute: i64| Backlog {
+        start: minute * MINUTE,
+        messages: samples.range(minute..minute + BACKLOG_MINUTES).map(|(_, messages)| *messages).max().unwrap_or_default(),
+    };
+    Ok((first..=last).map(|period| backlog(period * BACKLOG_MINUTES)).collect())
+}
+
+/// Spreads the traffic so far over the last 24 hours, for the demo, which loads a day's records at once.
+///
+/// # Errors
+/// The database failed.
+pub async fn simulate_history(store: &Store) -> Result<(), Error> {
+    let percentages = [0, 1, 2, 3, 5, 9, 16, 25, 33, 37, 40, 46, 55, 63, 69, 72, 74, 76, 79, 82, 85, 88, 92, 96];
+    repository::replace_hourly_totals(store, clock::millis().div_euclid(HOUR), &percentages).await
 }
 
 async fn record_snapshot_at(store: &Store, hour: i64) -> Result<(), Error> {

@@ -12,7 +12,7 @@ use model::china::division;
 #[cfg(test)]
 mod tests;
 
-const COLUMNS: &str = "id, rule, severity, state, division, system, person_key, amount, at, officer, handed, due_on, owner";
+const COLUMNS: &str = "id, rule, severity, state, division, system, person_key, amount, at, officer, handed, due_on, owner, subject, changed_at, reason";
 
 /// An alert as shown in a work list.
 #[derive(Debug, Clone)]
@@ -34,6 +34,11 @@ pub struct AlertTask {
     pub due_on: String,
     /// The responsible division.
     pub owner: String,
+    /// The source's key of the record that raised the alert, such as a case number.
+    pub subject: String,
+    pub changed_at: i64,
+    /// Why the alert was closed or suppressed.
+    pub reason: String,
     /// A digest of the alert's causes. `None` in lists.
     pub causes: Option<String>,
     /// The number of actions taken on the alert. Always 0 in lists.
@@ -54,6 +59,9 @@ impl AlertTask {
             officer: row.text(9),
             delegated_to: row.text(10),
             owner: row.text(12),
+            subject: row.text(13),
+            changed_at: row.int(14),
+            reason: row.text(15),
             causes: None,
             acts: 0,
             due_on: if due_on.is_empty() { due_date(&severity, at) } else { due_on },
@@ -81,7 +89,7 @@ pub async fn detail(store: &Store, id: &str) -> Result<Option<AlertDetail>, Erro
     let rows = store.read(&sql, &[id.into()]).await?;
     Ok(rows
         .first()
-        .map(|row| AlertDetail { task: AlertTask { acts: row.int(14), ..AlertTask::of(row) }, evidence: row.text(13) }))
+        .map(|row| AlertDetail { task: AlertTask { acts: row.int(17), ..AlertTask::of(row) }, evidence: row.text(16) }))
 }
 
 /// Filters alerts by state, rule and division. A division also matches alerts delegated to it. An empty field matches
@@ -95,6 +103,10 @@ pub struct AlertFilter {
     pub is_own_work: bool,
     /// Selects leads instead of violations.
     pub leads: bool,
+    /// Only alerts raised in this period, in Unix milliseconds.
+    pub raised: Option<Range<i64>>,
+    /// Search terms that every alert must match. [`Self::search_ids`] takes one more, for which it uses indexes.
+    pub terms: Vec<SearchMatches>,
 }
 
 /// A column by which alerts can be sorted. The caller supplies the order of its values.
@@ -153,6 +165,10 @@ impl AlertFilter {
         }
         // `|| ''` keeps the planner on the index that it would choose without this test.
         all.push(format!("alert.severity || '' {} 'lead'", if self.leads { "=" } else { "<>" }));
+        all.extend(self.raised.iter().map(|raised| format!("alert.at >= {} AND alert.at < {}", raised.start, raised.end)));
+        for term in &self.terms {
+            all.push(term.within(&self.division).condition(&mut add));
+        }
         let digits = &self.division;
         // An alert delegated to a township is always from that township's county.
         let county = digits.get(.."220101".len());
@@ -355,6 +371,9 @@ fn value(task: &AlertTask, column: SortColumn) -> &str {
     }
 }
 
+/// The most values of one field that a further search term matches. SQLite limits the depth of an expression.
+const MAX_TERM_VALUES: usize = 200;
+
 /// Maximum number of alerts that a search returns.
 pub const MAX_RESULTS: usize = 1_000;
 
@@ -414,6 +433,15 @@ pub async fn tasks(store: &Store, ids: &[String]) -> Result<Vec<AlertTask>, Erro
     let sql = format!("SELECT {COLUMNS} FROM alert WHERE id IN (SELECT value ->> 0 FROM {{rows}}) ORDER BY due_on, at, id");
     let ids = Arg::rows(ids.iter().map(String::as_str));
     Ok(store.read(&sql, &[ids]).await?.iter().map(AlertTask::of).collect())
+}
+
+/// Loads the newest `limit` alerts about a person.
+///
+/// # Errors
+/// The database failed.
+pub async fn of_person(store: &Store, person_key: &str, limit: i64) -> Result<Vec<AlertTask>, Error> {
+    let sql = format!("SELECT {COLUMNS} FROM alert WHERE person_key = $1 AND person_key <> '' ORDER BY at + 0 DESC, id LIMIT $2");
+    Ok(store.read(&sql, &[person_key.into(), limit.into()]).await?.iter().map(AlertTask::of).collect())
 }
 
 /// Returns SQL for the distinct rules of the alerts that meet the SQL condition `state`, using one index lookup per rule (a
@@ -487,6 +515,17 @@ impl SearchMatches {
         ];
         let named = named.into_iter().filter(|(values, _)| !values.is_empty()).map(|(_, is)| is);
         named.chain(self.day_or_money()).map(|is| select(&is)).collect()
+    }
+
+    /// Returns an SQL condition for the alerts that match the term. `add` turns a value into a parameter.
+    fn condition(&self, add: &mut impl FnMut(&str) -> String) -> String {
+        let mut any = self.day_or_money();
+        for (column, values) in [("rule", &self.rules), ("severity", &self.severities), ("officer", &self.officers)] {
+            any.extend(values.iter().take(MAX_TERM_VALUES).map(|value| format!("alert.{column} = {}", add(value))));
+        }
+        let prefixes = self.divisions.iter().take(MAX_TERM_VALUES);
+        any.extend(prefixes.map(|digits| format!("substr(alert.division, 1, {}) = {}", digits.len(), add(digits))));
+        if any.is_empty() { "FALSE".to_owned() } else { format!("({})", any.join(" OR ")) }
     }
 
     /// Returns the SQL conditions for the due date prefix and the amount range that the search term matched, if any.

@@ -707,6 +707,8 @@ pub struct AlertAct {
     pub at: i64,
     pub officer: String,
     pub act: String,
+    /// The code prefix of the township to which the action delegated the alert, or empty.
+    pub township: String,
     pub encrypted_note: String,
 }
 
@@ -715,8 +717,14 @@ pub struct AlertAct {
 /// # Errors
 /// The database failed.
 pub async fn alert_acts(store: &Store, id: &str) -> Result<Vec<AlertAct>, Error> {
-    let sql = "SELECT at, officer, act, note FROM alert_act WHERE alert_id = $1 ORDER BY seq";
-    let act = |row: &Row| AlertAct { at: row.int(0), officer: row.text(1), act: row.text(2), encrypted_note: row.text(3) };
+    let sql = "SELECT at, officer, act, note, township FROM alert_act WHERE alert_id = $1 ORDER BY seq";
+    let act = |row: &Row| AlertAct {
+        at: row.int(0),
+        officer: row.text(1),
+        act: row.text(2),
+        encrypted_note: row.text(3),
+        township: row.text(4),
+    };
     Ok(store.read(sql, &[id.into()]).await?.iter().map(act).collect())
 }
 
@@ -725,9 +733,13 @@ pub async fn alert_acts(store: &Store, id: &str) -> Result<Vec<AlertAct>, Error>
 /// # Errors
 /// The database failed.
 pub async fn append_alert_act(tx: &mut Tx, id: &str, act: AlertAct) -> Result<(), Error> {
-    let sql = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note) \
-               SELECT $1, COALESCE(MAX(seq), 0) + 1, CAST($2 AS BIGINT), $3, $4, $5 FROM alert_act WHERE alert_id = $1";
-    tx.execute(sql, &[id.into(), act.at.into(), act.officer.into(), act.act.into(), act.encrypted_note.into()]).await?;
+    let sql = "INSERT INTO alert_act (alert_id, seq, at, officer, act, note, township) \
+               SELECT $1, COALESCE(MAX(seq), 0) + 1, CAST($2 AS BIGINT), $3, $4, $5, $6 FROM alert_act WHERE alert_id = $1";
+    tx.execute(
+        sql,
+        &[id.into(), act.at.into(), act.officer.into(), act.act.into(), act.encrypted_note.into(), act.township.into()],
+    )
+    .await?;
     Ok(())
 }
 
@@ -1301,4 +1313,13 @@ pub async fn fact_body_of_event(store: &Store, object_id: &str, event_id: &str) 
     let sql = "SELECT body FROM fact WHERE object_id = $1 AND event_id = $2";
     let rows = store.read(sql, &[object_id.into(), event_id.into()]).await?;
     Ok(rows.first().map(|row| row.text(0)))
+}
+
+/// Returns the object IDs of the records that describe the hospitals or pharmacies with these codes.
+///
+/// # Errors
+/// The database failed.
+pub async fn institution_objects(store: &Store, institutions: &[&str]) -> Result<Vec<String>, Error> {
+    let sql = "SELECT object_id FROM fact WHERE dataset = 'institution' AND subject IN (SELECT value ->> 0 FROM {rows})";
+    Ok(store.read(sql, &[Arg::rows(institutions)]).await?.iter().map(|row| row.text(0)).collect())
 }

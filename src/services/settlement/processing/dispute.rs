@@ -6,7 +6,7 @@ use serde_json::json;
 use super::{Error, NO_DIFFERENCE, Settlement, SettlementService, reverse, yuan};
 use crate::repository::{
     clearing::{self, StoredDifference},
-    settlements,
+    overview, settlements,
 };
 use errors::Fault;
 use model::clock;
@@ -48,6 +48,15 @@ impl SettlementService {
     /// The database failed.
     pub async fn differences(&self, institution: Option<&str>) -> Result<Vec<Difference>, Error> {
         let stored = clearing::undecided_differences(&self.store, institution, MAX_LISTED).await?;
+        Ok(stored.into_iter().map(|one| self.difference(one)).collect())
+    }
+
+    /// Lists the undecided differences that the office of `division`, a code prefix, must rule on. An empty `date` selects all days.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn differences_of_division(&self, date: &str, division: &str) -> Result<Vec<Difference>, Error> {
+        let stored = overview::differences(&self.store, date, division, MAX_LISTED).await?;
         Ok(stored.into_iter().map(|one| self.difference(one)).collect())
     }
 

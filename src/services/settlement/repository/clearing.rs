@@ -448,7 +448,7 @@ pub(crate) struct StoredDifference {
     pub decision: String,
 }
 
-fn difference(row: &Row) -> StoredDifference {
+pub(super) fn difference(row: &Row) -> StoredDifference {
     StoredDifference {
         idem_key: row.text(0),
         institution: row.text(1),
@@ -505,37 +505,4 @@ pub(crate) async fn save_decision(tx: &mut Tx, idem_key: &str, decision: String)
     let sql = "UPDATE recon_line SET state = 'decided', decision = $2, at = $3 WHERE idem_key = $1";
     tx.execute(sql, &[idem_key.into(), decision.into(), clock::millis().into()]).await?;
     Ok(())
-}
-
-/// Counts, by institution, the open and disputed differences between the hub's settlements of a day and the institution's daily
-/// file.
-///
-/// # Errors
-/// The database failed.
-pub async fn open_differences_by_institution(store: &Store, date: &str) -> Result<BTreeMap<String, i64>, Error> {
-    let sql = "SELECT institution, COUNT(*) FROM recon_line WHERE settled_on = $1 AND state IN ('open', 'disputed') GROUP BY institution";
-    let rows = store.read(sql, &[date.into()]).await?;
-    Ok(rows.iter().map(|row| (row.text(0), row.int(1))).collect())
-}
-
-/// The sum of an institution's settlements on one day.
-pub struct InstitutionDayTotals {
-    pub institution: String,
-    pub settlements: i64,
-    /// The aid, in fen.
-    pub aid: i64,
-}
-
-/// Sums the settlements of a day, by institution.
-///
-/// # Errors
-/// The database failed.
-pub async fn day_totals_by_institution(store: &Store, date: &str) -> Result<Vec<InstitutionDayTotals>, Error> {
-    let sql = "SELECT institution, COUNT(*), CAST(SUM(aid) AS BIGINT) FROM settlement WHERE settled_on = $1 \
-               GROUP BY institution ORDER BY institution";
-    let rows = store.read(sql, &[date.into()]).await?;
-    Ok(rows
-        .iter()
-        .map(|row| InstitutionDayTotals { institution: row.text(0), settlements: row.int(1), aid: row.int(2) })
-        .collect())
 }

@@ -1,6 +1,6 @@
 //! The evidence of an alert: the records that triggered it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -22,8 +22,9 @@ const REPLACED_ZH: &str =
 const REPLACED_EN: &str = "This record no longer applies, because another record with the same number has replaced it. Unless that was a \
      correction, ask the source to send it again under a different number.";
 
-/// Builds the timeline of the records that triggered the supervision alert `id`, with their values masked.
-pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Result<Part, Fault> {
+/// Builds the timeline of the records that triggered the supervision alert `id`, with their values masked. Also returns
+/// a sentence that tells them in the order of time.
+pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Result<(Part, String), Fault> {
     let (lang, store) = (viewer.lang, &console.hub.store);
     let alert = alert_origin(store, id).await.map_err(|error| error.fault())?.ok_or_else(not_found)?;
     let mut objects = vec![alert.object_id.clone()];
@@ -39,11 +40,13 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
     let event_divisions = divisions(store, &events).await.map_err(|error| error.fault())?;
     let sees = |event: &str| viewer.sees(event_divisions.get(event).map_or("", String::as_str));
     let mut steps: BTreeMap<(String, String), Step> = BTreeMap::new();
+    let mut story = BTreeSet::new();
     for fact in &facts {
         let (dataset, event) = (&fact.dataset, &fact.event_id);
         let body: Value =
             console.hub.keys.open(&fact.body).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
         let at = day(&body).unwrap_or_else(|| format_timestamp(fact.at).get(..10).unwrap_or_default().to_owned());
+        story.insert((at.clone(), happening(console, lang, dataset, &body)));
         let hit = fact.object_id == alert.object_id;
         let step = Step {
             at: at.clone(),
@@ -70,7 +73,33 @@ pub(super) async fn evidence(console: &Console, viewer: &Viewer, id: &str) -> Re
         let step = Step { at: lang.t("此前", "before").to_owned(), lines, ..version(console, lang, &alert, event) };
         steps.insert(Default::default(), restrict_to_division(lang, step, sees(event)));
     }
-    Ok(Part::Steps { caption: lang.t("为什么预警", "Evidence").to_owned(), steps: steps.into_values().collect() })
+    if story.is_empty() {
+        story.extend(steps.values().map(|step| (step.at.clone(), step.what.clone())));
+    }
+    let skipped = story.len().saturating_sub(MAX_HAPPENINGS);
+    let story: Vec<String> = story.into_iter().skip(skipped).map(|(at, what)| format!("{at} {what}")).collect();
+    let timeline =
+        Part::Steps { caption: lang.t("为什么预警", "Evidence").to_owned(), steps: steps.into_values().collect() };
+    Ok((timeline, story.join(lang.t("；", "; ")) + lang.t("。", ".")))
+}
+
+/// The most records that the opening sentence mentions. It keeps the latest.
+const MAX_HAPPENINGS: usize = 5;
+
+/// Says in a few words what a record of the evidence states, such as a death or a payment with its amount.
+fn happening(console: &Console, lang: Lang, dataset: &str, body: &Value) -> String {
+    let schema = console.hub.registry.latest(&dataset.into());
+    let shown =
+        |pointer: &str| Some(masked::value(lang, schema, pointer, body.pointer(pointer)?)).filter(|text| text != masked::MASK);
+    match (dataset, shown("/amount")) {
+        ("funeral-record", _) => lang.t("死亡", "died").to_owned(),
+        ("assistance-payment", Some(amount)) => lang.pick(format!("发放 {amount} 元"), format!("was paid {amount} yuan")),
+        _ => {
+            let details: Vec<String> = ["/category", "/kind", "/status"].into_iter().filter_map(shown).collect();
+            let name = console.dataset(lang, dataset);
+            if details.is_empty() { name } else { format!("{name}（{}）", details.join(lang.t("，", ", "))) }
+        }
+    }
 }
 
 /// Builds a step of the evidence timeline that links to one version of the record that triggered the alert, without showing its
@@ -138,7 +167,7 @@ fn day(body: &Value) -> Option<String> {
     })
 }
 
-/// Formats the values that the supervision rules stored for a record as masked `name：value` lines. List items and fields
+/// Formats the values that the supervision rules stored for a record as `name：value` lines. Masked values, list items and fields
 /// outside the dataset's schema are omitted.
 fn fact_lines(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec<String> {
     let schema = console.hub.registry.latest(&dataset.into());
@@ -146,7 +175,8 @@ fn fact_lines(console: &Console, lang: Lang, dataset: &str, body: &Value) -> Vec
     leaves(body, "", &mut |pointer, value| {
         let in_schema = schema.is_some_and(|schema| schema.fields.iter().any(|field| field.pointer == pointer && field.leaf));
         if in_schema && !pointer.contains('*') {
-            lines.push(format!("{}：{}", field_name(lang, schema, pointer), masked::value(lang, schema, pointer, value)));
+            let shown = Some(masked::value(lang, schema, pointer, value)).filter(|text| text != masked::MASK);
+            lines.extend(shown.map(|text| format!("{}：{text}", field_name(lang, schema, pointer))));
         }
     });
     lines

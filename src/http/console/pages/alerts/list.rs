@@ -8,27 +8,28 @@ use axum::{
     response::Response,
 };
 
-use super::{search::select_alerts, severity_cell};
+use super::{actions::bulk_form, filter, search::select_alerts, severity_cell, state_cell, township_name};
 use crate::{
     Console,
-    access::not_found,
+    access::shown_key,
     form::Fields,
     i18n::{Lang, localized_term},
     pages::audit_log::yuan,
     tables,
-    view::{self, Cell, Form, Input, Page, Part, division_name},
+    view::{self, Cell, Page, Part, division_name, format_timestamp},
     viewer::Viewer,
 };
+use auth::role::Permission;
 use errors::Fault;
 use supervision::actions::AlertTask;
 use versions::repository::alert_list::{AlertFilter, MAX_RESULTS};
 
-/// Index of the name column. Names are encrypted, so the column cannot be sorted or searched.
-const UNSORTABLE_COLUMNS: &[usize] = &[2];
+/// The columns that cannot be sorted. Names are encrypted, and the township and the state have no index.
+const UNSORTABLE_COLUMNS: &[usize] = &[2, 7, 8];
 /// The style marker of a cell that still holds a person key instead of a name.
 const PERSON: &str = "person";
 
-/// Handles `GET /console/alerts?kind=…&rule=…&division=…&state=…`: lists or exports alerts, or leads.
+/// Handles `GET /console/alerts?kind=…&rule=…&division=…&month=…&state=…`: lists or exports alerts, or leads.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer, RawQuery(query): RawQuery) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
     let mut page = match build_page(&console, &viewer, &fields).await {
@@ -44,7 +45,7 @@ pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: 
         return file;
     }
     match fill_masked_names(&console, &mut page).await {
-        Ok(()) => view::render(&viewer, &page, StatusCode::OK),
+        Ok(()) => view::render(&viewer, page, StatusCode::OK),
         Err(fault) => view::fault(&viewer, &fault),
     }
 }
@@ -65,51 +66,31 @@ async fn fill_masked_names(console: &Console, page: &mut Page) -> Result<(), Fau
 
 async fn build_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Result<Page, Fault> {
     let (lang, failed) = (viewer.lang, |error: db::Error| error.fault());
-    let division = fields.non_empty("division").unwrap_or_else(|| viewer.division.clone());
-    if !viewer.sees(&division) {
-        return Err(not_found());
-    }
-    let (rule, state) = (fields.get("rule"), fields.non_empty("state").unwrap_or_else(|| "open".to_owned()));
-    let leads = fields.get("kind") == "leads";
-    let filter =
-        AlertFilter { state: state.clone(), rule: rule.to_owned(), division: division.clone(), is_own_work: false, leads };
-    let kinds = [("alerts", lang.t("监管预警", "Alerts"), !leads), ("leads", lang.t("政策找人线索", "Leads"), leads)];
-    let heading = kinds[usize::from(leads)].1;
-    let kinds = kinds.map(|(value, label, is_chosen)| (value.to_owned(), label.to_owned(), is_chosen)).to_vec();
+    let filter = filter::read(viewer, fields)?;
+    let (division, leads) = (filter.division.as_str(), filter.leads);
     let (tasks, count) = select_alerts(console, viewer, &filter).await.map_err(failed)?;
-    let option = |value: &str| (value.to_owned(), localized_term(lang, value), value == state);
-    let states = ["open", "closed", "suppressed", "gone"].map(option).to_vec();
-    let inputs = vec![
-        Input::Choice { name: "kind", label: lang.t("类别", "Kind").to_owned(), options: kinds },
-        Input::Choice { name: "state", label: lang.t("状态", "State").to_owned(), options: states },
-        Input::hidden("rule", rule),
-        Input::hidden("division", division.as_str()),
-    ];
-    let row = |task: &AlertTask| {
-        vec![
-            severity_cell(lang, &task.severity),
-            Cell::link(console.rule(lang, &task.rule), format!("/console/alerts/{}", task.id)),
-            Cell::from(task.person_key.as_str()).with_style(PERSON),
-            division_name(&task.division).into(),
-            Cell::number(yuan(task.amount)),
-            task.due_on.as_str().into(),
-            task.officer.as_str().into(),
-        ]
-    };
-    let heads = lang.t("级别|预警|对象|行政区划|涉及金额（元）|期限|经办人", "grave|what|person|division|yuan|until|officer");
-    let title = if division.is_empty() { heading.to_owned() } else { format!("{heading} {}", division_name(&division)) };
+    let kinds = [(lang.t("监管预警", "Alerts"), ""), (lang.t("政策找人线索", "Leads"), "?kind=leads")];
+    let heading = kinds[usize::from(leads)].0;
+    let title = if division.is_empty() { heading.to_owned() } else { format!("{heading} {}", division_name(division)) };
     let (caption, none) = if leads {
-        (
-            lang.t("政策找人线索（按期限）", "Leads by due date"),
-            lang.t("没有这种状态的线索。", "There are no leads in this state."),
-        )
+        (lang.t("政策找人线索（按期限）", "Leads by due date"), lang.t("没有符合条件的线索。", "No lead matches."))
     } else {
-        (lang.t("监管预警（按期限）", "Alerts by due date"), lang.t("没有这种状态的预警。", "There are no alerts in this state."))
+        (lang.t("监管预警（按期限）", "Alerts by due date"), lang.t("没有符合条件的预警。", "No alert matches."))
     };
+    let mut heads = lang
+        .t(
+            "级别|预警|对象|行政区划|涉及金额（元）|期限|经办人|转办至|状态",
+            "severity|rule|person|division|yuan|due on|officer|delegated to|state",
+        )
+        .to_owned();
+    if viewer.table_params.of(0).is_export {
+        heads += lang.t("|预警编号|业务编号|发现时间|办结时间|办理意见", "|alert|case number|raised at|ended at|result");
+    }
     let mut page = Page::new(&title)
-        .with(Form::get(lang.t("筛选", "Choose"), "/console/alerts", inputs, lang.t("查看", "Show")))
-        .table_or(caption, &heads.split('|').collect::<Vec<_>>(), tasks.iter().map(row).collect(), none);
-    let search_hint = lang.t("可按级别、预警、行政区划、金额、期限、经办人筛选", "filter by any column except the person");
+        .with(Part::Tabs(kinds.map(|(label, query)| (label.to_owned(), format!("/console/alerts{query}"))).to_vec()))
+        .with(filter::form(console, viewer, &filter, fields))
+        .list(caption, &heads, tasks.iter().map(|task| row(console, viewer, task)), none);
+    let search_hint = lang.t("可输入多个词；不能按姓名筛选", "several words are allowed, but no names of persons");
     page = page.queried_in_database(count, UNSORTABLE_COLUMNS, search_hint);
     if !viewer.table_params.of(0).find.is_empty() && count.unwrap_or(tasks.len()) == MAX_RESULTS {
         page = page.note(
@@ -120,23 +101,57 @@ async fn build_page(console: &Console, viewer: &Viewer, fields: &Fields) -> Resu
             ),
         );
     }
-    // The totals are province-wide, so omit them when a division is selected.
-    if !division.is_empty() {
-        return Ok(page);
+    if viewer.may(Permission::Decide) && tasks.iter().any(|task| task.state == "open") {
+        let is_whole_filter = filter.state == "open" && viewer.table_params.of(0).find.is_empty();
+        page = page.with_selection_form(bulk_form(viewer, fields, division, count.filter(|_| is_whole_filter)));
     }
     let heads = [lang.t("预警", "rule"), lang.t("状态", "state"), lang.t("数量", "alerts"), lang.t("金额（元）", "yuan")];
-    Ok(page.table(lang.t("按预警类型", "By rule"), &heads, rule_total_rows(console, lang, leads).await.map_err(failed)?))
+    Ok(page.table(
+        lang.t("按预警类型", "By rule"),
+        &heads,
+        rule_total_rows(console, lang, &filter, fields).await.map_err(failed)?,
+    ))
 }
 
-/// Builds the table rows with the alert count and amount per rule and state.
-async fn rule_total_rows(console: &Console, lang: Lang, leads: bool) -> Result<Vec<Vec<Cell>>, db::Error> {
+fn row(console: &Console, viewer: &Viewer, task: &AlertTask) -> Vec<Cell> {
+    let (lang, is_open) = (viewer.lang, task.state == "open");
+    let severity = severity_cell(lang, &task.severity);
+    let mut cells = vec![
+        if is_open && viewer.may(Permission::Decide) { severity.selectable(&task.id) } else { severity },
+        Cell::link(console.rule(lang, &task.rule), format!("/console/alerts/{}", task.id)),
+        Cell::from(task.person_key.as_str()).with_style(PERSON),
+        division_name(&task.division).into(),
+        Cell::number(yuan(task.amount)),
+        task.due_on.as_str().into(),
+        Cell::officer(&task.officer),
+        township_name(&task.delegated_to).into(),
+        state_cell(lang, &task.state),
+    ];
+    if viewer.table_params.of(0).is_export {
+        let (ended_at, result) =
+            if is_open { Default::default() } else { (format_timestamp(task.changed_at), task.reason.clone()) };
+        cells.extend([task.id.clone(), shown_key(&task.subject), format_timestamp(task.at), ended_at, result].map(Cell::from));
+    }
+    cells
+}
+
+/// Builds the table rows with the alert count and amount per rule and state, in the chosen area and month.
+async fn rule_total_rows(
+    console: &Console,
+    lang: Lang,
+    filter: &AlertFilter,
+    fields: &Fields,
+) -> Result<Vec<Vec<Cell>>, db::Error> {
     let mut counts: BTreeMap<(String, String), (i64, i64)> = BTreeMap::new();
-    for sum in console.sums(&AlertFilter { leads, ..AlertFilter::default() }).await? {
+    for sum in console.sums(&AlertFilter { state: String::new(), ..filter.clone() }).await? {
         let count = counts.entry((sum.rule, sum.state)).or_default();
         *count = (count.0 + sum.alerts, count.1 + sum.amount);
     }
     let row = |((rule, state), (count, fen)): ((String, String), (i64, i64))| {
-        let href = format!("/console/alerts?rule={rule}&state={state}{}", if leads { "&kind=leads" } else { "" });
+        let mut query = url::form_urlencoded::Serializer::new(String::new());
+        query.append_pair("rule", &rule).append_pair("state", &state);
+        query.extend_pairs(["kind", "division", "month"].into_iter().filter_map(|name| Some((name, fields.non_empty(name)?))));
+        let href = format!("/console/alerts?{}", query.finish());
         vec![
             Cell::link(console.rule(lang, &rule), href),
             localized_term(lang, &state).into(),

@@ -14,6 +14,8 @@ use model::china::{division, money, text::visible_text};
 use supervision::{actions::AlertTask, list};
 use versions::repository::alert_list::{AlertFilter, AlertOrder, SearchMatches, SortColumn};
 
+/// The most words of a search that are used.
+const MAX_WORDS: usize = 5;
 /// Severity levels in sort order, most severe first.
 const SEVERITIES: [&str; 3] = ["high", "medium", "low"];
 
@@ -26,7 +28,12 @@ pub(super) async fn select_alerts(
 ) -> Result<(Vec<AlertTask>, Option<usize>), db::Error> {
     let (lang, store, params) = (viewer.lang, &console.hub.store, viewer.table_params.of(0));
     if !params.find.is_empty() {
-        let ids = filter.search_ids(store, &search_filters(console, lang, params.find).await?).await?;
+        let mut terms = Vec::new();
+        for word in params.find.split_whitespace().take(MAX_WORDS) {
+            terms.push(search_filters(console, lang, word).await?);
+        }
+        let last = terms.pop().unwrap_or_default();
+        let ids = AlertFilter { terms, ..filter.clone() }.search_ids(store, &last).await?;
         if params.column.is_some() {
             return Ok((list::tasks(store, &ids).await?, None));
         }

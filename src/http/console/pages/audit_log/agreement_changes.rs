@@ -47,7 +47,7 @@ fn cells(console: &Console, lang: Lang, row: &AuditRow) -> Vec<Cell> {
         text(&terms["valid_from"]).into(),
         text(&terms["valid_to"]).into(),
         fields(console, lang, text(&terms["dataset"]), listed).into(),
-        Cell::code(console.proof(lang, &row.proof)),
+        Cell::code(super::checked_proof(console, lang, &row.proof)),
     ]
 }
 

@@ -8,8 +8,8 @@ use super::super::{
         access::shown_key,
         i18n::{Lang, localized_term},
         masked, names, pickup_status,
-        record_fields::{field_name, leaves},
-        view::{Cell, Page, division_name, format_duration, format_timestamp},
+        record_fields::field_name,
+        view::{Cell, Page, Part, division_name, format_duration, format_timestamp},
         viewer::Viewer,
     },
     reviews::{display_value, field},
@@ -21,35 +21,30 @@ use identity::{index::AccountRole, stewardship::citizen::Omission};
 use model::clock;
 use versions::repository::facts::{CitizenFact, newest_facts_of_persons};
 
+/// The attributes of a person, in the order in which they are shown.
+const ATTRIBUTES: [&str; 6] = ["name", "id_number", "sex", "birth_date", "address", "phone"];
 /// Maximum number of rows per section.
 const MAX_ROWS: i64 = 200;
 /// Maximum number of rows in the list of deliveries.
 const MAX_DELIVERIES: usize = 500;
 
 pub(super) fn records(console: &Console, lang: Lang, page: Page, citizen: &CitizenReport) -> Page {
-    let golden = citizen.golden.iter().map(|(name, attribute)| {
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let value = display_value(lang, name, &text(&attribute["value"])).to_owned();
-        vec![field(lang, name).into(), value.into(), console.system(lang, &text(&attribute["system"])).into()]
+    let golden =
+        |name: &str| Some((field(lang, name), display_value(lang, name, citizen.golden.get(name)?["value"].as_str()?).into()));
+    let page = page.with(Part::Pairs {
+        caption: lang.t("基本信息", "Basic information").to_owned(),
+        rows: ATTRIBUTES.into_iter().filter_map(golden).collect(),
     });
-    let heads = [lang.t("字段", "field"), lang.t("内容", "value"), lang.t("来源系统", "by")];
-    let page = page.table(lang.t("基本信息", "Basic information"), &heads, golden.collect());
     let rows = citizen.records.iter().map(|record| {
-        let attributes = record
-            .says
-            .iter()
-            .map(|(name, value)| format!("{} {}", field(lang, name), display_value(lang, name, value)))
-            .collect::<Vec<_>>()
-            .join("；");
-        vec![
-            console.system(lang, &record.system).into(),
-            names::reference(lang, &shown_key(&record.reference)).into(),
-            attributes.into(),
-            format_timestamp(record.since).into(),
-        ]
+        let value = |name: &str| record.says.get(name).map_or("", |value| display_value(lang, name, value)).into();
+        let reference = names::reference(lang, &shown_key(&record.reference));
+        // A reference that contains an ID number is stored as a hash, which tells an officer nothing.
+        let reference = if reference.split([' ', ':']).any(|part| part.len() >= 64) { "–".to_owned() } else { reference };
+        [console.system(lang, &record.system).into(), reference.into()].into_iter().chain(ATTRIBUTES.map(value)).collect()
     });
-    let heads = [lang.t("来源系统", "system"), lang.t("业务编号", "reference"), lang.t("内容", "says"), lang.t("自", "since")];
-    page.table(lang.t("各系统登记的信息", "Records by source system"), &heads, rows.collect())
+    let heads =
+        format!("{}|{}", lang.t("来源系统|业务编号", "system|reference"), ATTRIBUTES.map(|name| field(lang, name)).join("|"));
+    page.list(lang.t("各系统登记的信息", "Records by source system"), &heads, rows, "")
 }
 
 /// Adds the table of the other persons who are named with one of the citizen's bank accounts, if there are any.
@@ -79,7 +74,7 @@ pub(super) async fn shared_accounts(
 /// Loads up to `MAX_ROWS` of the record values that the supervision rules hold about the person with the index keys `keys`
 /// (JSON), newest first. The limit is shared evenly between datasets, so that years of payments do not crowd out the case they
 /// belong to.
-async fn facts(store: &Store, keys: &str) -> Result<Vec<CitizenFact>, db::Error> {
+pub(in super::super) async fn facts(store: &Store, keys: &str) -> Result<Vec<CitizenFact>, db::Error> {
     let mut facts = newest_facts_of_persons(store, keys, MAX_ROWS).await?;
     facts.sort_by_key(|fact| std::cmp::Reverse(fact.at));
     Ok(facts)
@@ -97,19 +92,45 @@ pub(super) async fn benefits(console: &Console, viewer: &Viewer, page: Page, key
         let schema = console.hub.registry.latest(&dataset.as_str().into());
         let body: Value =
             console.hub.keys.open(&fact.body).and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default();
-        let mut lines = Vec::new();
-        leaves(&body, "", &mut |pointer, value| {
-            let definition = schema.and_then(|schema| schema.fields.iter().find(|field| field.pointer == pointer && field.leaf));
-            let Some(definition) = definition.filter(|_| !pointer.contains('*')) else { return };
-            let shown =
-                if plain { masked::open(lang, &definition.kind, value) } else { masked::value(lang, schema, pointer, value) };
-            lines.push(format!("{} {shown}", field_name(lang, schema, pointer)));
-        });
-        vec![console.dataset(lang, dataset).into(), lines.join("；").into(), console.system(lang, &fact.system).into(), record]
+        let first = |names: &[&str]| {
+            let shown = |name: &&str| {
+                let (pointer, value) = (format!("/{name}"), body.get(name).filter(|value| !value.is_null())?);
+                let definition = schema?.fields.iter().find(|field| field.pointer == pointer)?;
+                Some(if plain {
+                    masked::open(lang, &definition.kind, value)
+                } else {
+                    masked::value(lang, schema, &pointer, value)
+                })
+            };
+            names.iter().find_map(shown).unwrap_or_default()
+        };
+        let month = |names: &[&str]| body_month(&body, names);
+        let period = match (month(&["period", "from_month", "begin_month"]), month(&["to_month", "end_month"])) {
+            (Some(from), Some(to)) => format!("{from} {} {to}", lang.t("至", "to")),
+            (Some(from), None) if body["period"].is_null() => lang.pick(format!("{from} 起"), format!("from {from}")),
+            (Some(period), None) => period,
+            (None, _) => first(&["apply_date", "died_on", "registered_at", "admit_date", "filed_on", "from_date", "as_of"]),
+        };
+        vec![
+            console.dataset(lang, dataset).into(),
+            first(&["category", "kind", "purpose", "business"]).into(),
+            period.into(),
+            Cell::number(first(&["amount", "amount_month", "aid_pay"])),
+            first(&["status"]).into(),
+            console.system(lang, &fact.system).into(),
+            record,
+        ]
     });
-    let heads = [lang.t("业务", "what"), lang.t("内容", "says"), lang.t("来源系统", "system"), lang.t("数据记录", "record")];
+    let heads = lang.t("业务|类别|期间|金额（元）|状态|来源系统|数据记录", "dataset|kind|period|yuan|state|system|record");
+    let heads: Vec<&str> = heads.split('|').collect();
     let none = lang.t("没有救助、福利或发放记录。", "There are no assistance, welfare or payment records.");
     Ok(page.table_or(lang.t("待遇和业务", "Benefits and cases"), &heads, rows.collect(), none).note_limit_at(lang, MAX_ROWS))
+}
+
+/// Returns the first of a record's fields `names` that holds a month, rewritten from `yyyymm` to `yyyy-mm`.
+fn body_month(body: &Value, names: &[&str]) -> Option<String> {
+    let month = names.iter().find_map(|name| body[name].as_str().filter(|text| text.len() == 6))?;
+    month.split_at_checked(4).map(|(year, month)| format!("{year}-{month}"))
 }
 
 /// Decides how a citizen's file shows a record of `division`. Returns whether to unmask it, and its link cell.

@@ -144,8 +144,16 @@ pub(in super::super::super) async fn act(
     submitted: form::SubmittedForm,
 ) -> Response {
     match confirm_or_apply(&console, &submitted, &event).await {
-        Ok(Some(page)) => render(&submitted.viewer, &page, axum::http::StatusCode::OK),
-        Ok(None) => Redirect::to(&format!("/console/disasters/{event}")).into_response(),
+        Ok(Some(page)) => render(&submitted.viewer, page, axum::http::StatusCode::OK),
+        Ok(None) if submitted.fields.get("deed") == "none" => {
+            Redirect::to(&format!("/console/disasters/{event}")).into_response()
+        }
+        Ok(None) => {
+            let (lang, is_return) = (submitted.viewer.lang, submitted.fields.get("deed") == "return");
+            let text =
+                if is_return { lang.t("已退回重报。", "Returned.") } else { lang.t("已审核通过。", "Approved.") };
+            view::after_action(&submitted.viewer, Ok((format!("/console/disasters/{event}"), text.to_owned())))
+        }
         Err(fault) => view::fault(&submitted.viewer, &fault),
     }
 }

@@ -58,7 +58,7 @@ pub(super) fn irregular_reports(lang: Lang, page: Page, summary: &View) -> Page 
     let refused: Vec<String> = places.refused.iter().map(|refused| refused.report.clone()).collect();
     let rows = [
         (Health::Warn, lang.t("迟报", "late"), &late),
-        (Health::Bad, lang.t("已退回，待重报", "returned, to be entered again"), &places.returned),
+        (Health::Warn, lang.t("已退回，待重报", "returned, to be entered again"), &places.returned),
         (
             Health::Bad,
             lang.t("序号不连续或数据时点有误，未计入", "not counted: a sequence number is missing or the figures are older"),
@@ -66,25 +66,22 @@ pub(super) fn irregular_reports(lang: Lang, page: Page, summary: &View) -> Page 
         ),
     ];
     let rows = rows.into_iter().filter(|(.., codes)| !codes.is_empty());
-    let mut rows: Vec<Vec<Cell>> = rows
-        .map(|(health, what, codes)| {
-            vec![Cell::health(lang, health), what.into(), Cell::number(codes.len()), named(codes).into()]
-        })
-        .collect();
+    let mut rows: Vec<Vec<Cell>> =
+        rows.map(|(health, what, codes)| vec![Cell::tag(what, health), Cell::number(codes.len()), named(codes).into()]).collect();
     for one in &places.higher {
         let [place, what] = excess_casualty_cells(lang, summary, one);
-        rows.push(vec![Cell::health(lang, Health::Bad), what, Cell::number(1_usize), place]);
+        rows.push(vec![what.with_style("bad"), Cell::number(1_usize), place]);
     }
     for codes in &places.twice {
         let what =
             lang.t("可能是同一乡镇以新旧代码重复上报，均已计入", "both are counted, but may be one township under two codes");
         let both = codes.join(lang.t("、", ", "));
-        rows.push(vec![Cell::health(lang, Health::Bad), what.into(), Cell::number(codes.len()), both.into()]);
+        rows.push(vec![Cell::from(what).with_style("bad"), Cell::number(codes.len()), both.into()]);
     }
     if rows.is_empty() {
         return page;
     }
-    let heads = [lang.t("状态", "state"), lang.t("情况", "what"), lang.t("份数", "reports"), lang.t("地点", "where")];
+    let heads = [lang.t("情况", "what"), lang.t("份数", "reports"), lang.t("地点", "where")];
     page.table(lang.t("迟报和未计入的报告", "Late and uncounted reports"), &heads, rows)
 }
 

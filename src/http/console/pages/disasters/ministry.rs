@@ -15,16 +15,17 @@ use super::{
         form::Fields,
         i18n::Lang,
         pickup_status,
-        view::{Cell, Form, Input, Page, Part, format_duration, format_timestamp, show, thousands},
+        view::{self, Cell, Form, Input, Page, Part, format_duration, format_timestamp, show, thousands},
         viewer::Viewer,
     },
-    DisasterScope, MAIN_INDICATORS, actions, entry, figure_cell, gaps, indicator, load_scope, names, office, unit,
+    DisasterScope, MAIN_INDICATORS, actions, below, entry, figure_cell, gaps, indicator, load_scope, names, office, sheet, unit,
 };
 use auth::role::Permission;
 use disaster::{
     Report, level,
     ministry_report::{self, MinistryOverview, MinistrySubmission},
     stem,
+    view::View,
 };
 use errors::Fault;
 use ledger::{
@@ -62,9 +63,39 @@ pub(in super::super::super) async fn page(
     RawQuery(query): RawQuery,
 ) -> Response {
     let fields = Fields::parse(query.unwrap_or_default().as_bytes());
-    match compose(&console, &viewer, &event).await {
-        Ok(page) if fields.get("book") == "1" => export::page(&page),
-        page => show(&viewer, page),
+    if fields.get("book") != "1" {
+        return show(&viewer, compose(&console, &viewer, &event).await);
+    }
+    match load_scope(&console, &viewer, &event, None).await {
+        Ok(scope) => export::page(&official_report(viewer.lang, &scope)),
+        Err(fault) => view::fault(&viewer, &fault),
+    }
+}
+
+/// Builds the report that goes to the ministry: the verified figures, by subdivision, with lines for signatures and the seal.
+fn official_report(lang: Lang, scope: &DisasterScope) -> Page {
+    let overview = ministry_report::ministry_overview(&scope.event, &scope.reports, &scope.of, scope.at);
+    let (verified, (began, _)) = (&overview.verified, sheet::period(&scope.reports, &overview.verified, scope.at));
+    let page = Page::new(&title(lang, &scope.of)).pairs(
+        lang.t("基本情况", "Summary"),
+        [
+            (lang.t("报送单位", "Bureau"), names::bureau(&scope.of).into()),
+            (lang.t("灾害编号", "Disaster"), scope.event.as_str().into()),
+            (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &verified.hazard).into()),
+            (lang.t("灾害发生时间", "Began"), format_timestamp(began).get(..16).unwrap_or_default().into()),
+            (lang.t("最新数据时点", "Newest figures"), newest_verified(scope, verified).into()),
+        ],
+    );
+    let page = below(lang, sheet::figures(lang, page, verified), &scope.event, verified);
+    gaps::higher(lang, page, verified).with(sheet::signature_lines(lang))
+}
+
+/// Returns the time of the newest figures in `verified`, or an empty string if it has none.
+fn newest_verified(scope: &DisasterScope, verified: &View) -> String {
+    if verified.places.counted == 0 {
+        String::new()
+    } else {
+        names::format_cutoff(sheet::period(&scope.reports, verified, scope.at).1)
     }
 }
 
@@ -101,7 +132,7 @@ async fn compose(console: &Console, viewer: &Viewer, event: &str) -> Result<Page
     }
     page = gaps::higher(lang, figures(lang, page, &overview), &overview.verified);
     page = page.with(Part::Link {
-        text: lang.t("导出报送数据（工作簿）", "Export as a workbook").to_owned(),
+        text: lang.t("导出报送表（Excel）", "Export the report to Excel").to_owned(),
         href: format!("{}?book=1", page_url(event)),
     });
     page = submission_history(lang, page, &sent);
@@ -133,7 +164,6 @@ fn add_summary(
     last: Option<&MinistrySubmission>,
     fetched: String,
 ) -> Page {
-    let newest = overview.ready.iter().map(|report| report.as_of).max();
     let places: BTreeSet<&str> = overview.ready.iter().map(|report| report.division.as_str()).collect();
     let ready = match lang {
         _ if places.is_empty() => lang.t("没有", "none").to_owned(),
@@ -147,7 +177,7 @@ fn add_summary(
             (lang.t("报送单位", "Bureau"), names::bureau(&scope.of).into()),
             (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &overview.verified.hazard).into()),
             (lang.t("待报送报告", "Reports to send"), ready.into()),
-            (lang.t("最新数据时点", "Newest figures"), newest.map_or_else(String::new, names::format_cutoff).into()),
+            (lang.t("最新数据时点", "Newest figures"), newest_verified(scope, &overview.verified).into()),
             (lang.t("上次报送", "Last sent"), last.into()),
             (lang.t("民政部领取情况", "Fetched by the ministry"), fetched.into()),
         ],
@@ -195,7 +225,10 @@ fn left_out(lang: Lang, page: Page, scope: &DisasterScope, overview: &MinistryOv
     };
     let heads = lang.t("乡镇（街道）|情况|待办单位|数据时点", "township|what|lies with|figures of");
     let none = lang.t("各乡镇（街道）的最新数据均已审核。", "The newest figures of every township are verified.");
-    let caption = lang.t("最新数据未计入的乡镇（街道）", "Townships whose newest figures are left out");
+    let caption = lang.t(
+        "最新数据未计入的乡镇（街道）：有此前已审核数据的，按此前的计入",
+        "Townships whose newest figures are left out. Their last verified figures count",
+    );
     page.table_or(caption, &heads.split('|').collect::<Vec<_>>(), overview.left_out.iter().map(row).collect(), none)
 }
 
@@ -208,7 +241,7 @@ fn submission_history(lang: Lang, page: Page, sent: &[MinistrySubmission]) -> Pa
         vec![
             format_timestamp(one.at).into(),
             names::bureau(&one.office).into(),
-            officer.into(),
+            Cell::officer(officer),
             Cell::count(one.reports),
             Cell::error_count(one.corrected),
             Cell::from(late).rank(one.late),
@@ -225,7 +258,7 @@ fn submission_history(lang: Lang, page: Page, sent: &[MinistrySubmission]) -> Pa
     page.note(
         "",
         lang.t(
-            "已报送的数据有误时，由填报单位重新填报，逐级审核后在本页再次报送。民政部的系统在填报时即收到每份报告，但收不到审核、退回和报送：请以本页的工作簿为正式报送。",
+            "已报送的数据有误时，由填报单位重新填报，逐级审核后在本页再次报送。民政部的系统在填报时即收到每份报告，但收不到审核、退回和报送：正式报送以盖章的报送表为准。",
             "To correct figures, the reporting office enters them again, and after review they are sent again from here. \
              The ministry's system receives each report when it is entered, but is not notified of approvals, returns or \
              submissions. Submit this page's workbook as the official report.",

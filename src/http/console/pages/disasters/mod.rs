@@ -3,6 +3,7 @@
 
 mod actions;
 mod curve;
+mod explanation;
 mod gaps;
 mod ministry;
 mod names;
@@ -33,7 +34,7 @@ use super::super::{
     access::not_found,
     form::Fields,
     i18n::Lang,
-    view::{Cell, Form, Input, Page, Part, division_name, show},
+    view::{Cell, Form, Input, Page, Part, division_name, format_timestamp, show},
     viewer::Viewer,
 };
 use db::Store;
@@ -49,31 +50,45 @@ use names::{MAIN_INDICATORS, entry, figure_cell, head, indicator, time_of, unit}
 
 /// Handles `GET /console/disasters`: lists the disasters reported in the viewer's division.
 pub(in super::super) async fn list(State(console): State<Arc<Console>>, viewer: Viewer) -> Response {
-    let lang = viewer.lang;
-    let events = disaster::events_below(&console.hub.store, &[&viewer.division]).await.map_err(|error| error.fault());
-    let page = events.map(|events| {
-        let rows = events.into_iter().map(|event| {
-            vec![
-                Cell::link(event.event_no.as_str(), format!("/console/disasters/{}", event.event_no)).with_style("code"),
-                entry(lang, "hazard_codes", &event.hazard).into(),
-                Cell::count(event.reports),
-                Cell::count(event.places),
-                time_of(&event.newest_as_of).into(),
-                event.merged_into.into(),
-            ]
-        });
-        let heads = lang
-            .t("灾害编号|灾种|报告份数|上报地点数|最新数据时点|并入", "event|hazard|reports|places|newest figures|merged into");
-        let none = lang.t("没有上报的灾情。", "No disaster has been reported.");
-        let heads: Vec<&str> = heads.split('|').collect();
-        Page::new(lang.t("灾情", "Disasters")).table_or(
+    show(&viewer, list_page(&console.hub.store, &viewer).await.map_err(|error| error.fault()))
+}
+
+async fn list_page(store: &Store, viewer: &Viewer) -> Result<Page, db::Error> {
+    let (lang, mut events) = (viewer.lang, disaster::events_below(store, &[&viewer.division]).await?);
+    // A merged disaster is counted in its successor, which only a county without reports of the successor does not list.
+    let listed: BTreeSet<String> = events.iter().map(|event| event.event_no.clone()).collect();
+    events.retain(|event| !listed.contains(&event.merged_into));
+    let mut rows = Vec::new();
+    for event in &events[viewer.table_params.of(0).row_range(events.len())] {
+        let scope = DisasterScope::of(store, &event.event_no, office(viewer)).await?;
+        let summary = view::roll_up(&scope.event, &scope.reports, &scope.of, scope.at);
+        let (began, _) = sheet::period(&scope.reports, &summary, scope.at);
+        rows.push(vec![
+            Cell::link(
+                names::disaster_name(lang, &scope.reports, &event.hazard),
+                format!("/console/disasters/{}", event.event_no),
+            ),
+            format_timestamp(began).get(..16).unwrap_or_default().into(),
+            figure_cell(&summary.totals, "A02"),
+            figure_cell(&summary.totals, "A03"),
+            figure_cell(&summary.totals, "A04"),
+            Cell::number(summary.places.counted),
+            time_of(&event.newest_as_of).into(),
+            Cell::code(event.event_no.as_str()),
+        ]);
+    }
+    let heads = lang.t(
+        "灾害|发生时间|受灾（人）|死亡（人）|失踪（人）|上报乡镇（个）|最新数据时点|灾害编号",
+        "disaster|began|affected|dead|missing|townships|newest figures|number",
+    );
+    Ok(Page::new(lang.t("灾情", "Disasters"))
+        .list(
             lang.t("已上报的灾情", "Reported disasters"),
-            &heads,
-            rows.collect(),
-            none,
+            heads,
+            rows,
+            lang.t("没有上报的灾情。", "No disaster has been reported."),
         )
-    });
-    show(&viewer, page)
+        .queried_in_database(Some(events.len()), &[0, 1, 2, 3, 4, 5, 6, 7], ""))
 }
 
 /// The reports of one disaster within one division, loaded at the time `at`.
@@ -128,7 +143,7 @@ async fn summary_page(console: &Console, viewer: &Viewer, event: &str, requested
     let (event, of, at) = (scope.event.as_str(), scope.of.as_str(), scope.at);
     let summary = view::roll_up(event, &scope.reports, of, at);
     let published = agency_figures::load_figures(&console.hub.store, event, at).await.map_err(|error| error.fault())?;
-    let mut page = alarms(lang, Page::new(lang.t("灾情汇总", "Disaster summary")), &summary);
+    let mut page = alarms(lang, Page::new(&names::disaster_name(lang, &scope.reports, &summary.hazard)), &summary);
     page = add_summary(lang, page, &scope, &summary);
     page = page.with(Part::Link {
         text: lang.t("灾情统计表（打印、导出）", "Printable report").to_owned(),
@@ -170,7 +185,7 @@ fn add_summary(lang: Lang, page: Page, scope: &DisasterScope, summary: &View) ->
                 summary.emergency_level.map_or_else(|| lang.t("未达到", "none").into(), Cell::from),
             ),
             (
-                lang.t("已报 / 全部乡镇（街道）", "Townships counted"),
+                lang.t("已报 / 辖区全部乡镇（街道）", "Townships counted"),
                 format!("{} / {}", summary.places.counted, summary.places.townships).into(),
             ),
             (lang.t("最新数据时点", "Newest figures"), names::format_cutoff(newest).into()),
@@ -204,12 +219,15 @@ fn below(lang: Lang, page: Page, event: &str, summary: &View) -> Page {
         let name = if level(&line.division) < 4 { Cell::link(line.name.as_str(), href) } else { line.name.as_str().into() };
         row(name, line.counted, &line.totals)
     };
+    let total = row(lang.t("合计", "Total").into(), summary.places.counted, &summary.totals);
     let mut rows: Vec<Vec<Cell>> = summary.below.iter().map(line).collect();
-    rows.push(row(lang.t("合计", "Together").into(), summary.places.counted, &summary.totals));
+    if rows.is_empty() {
+        rows.push(row(summary.name.as_str().into(), summary.places.counted, &summary.totals));
+    }
     let names: Vec<String> = MAIN_INDICATORS.iter().map(|code| head(lang, code)).collect();
     let first = [lang.t("行政区划", "division"), lang.t("已报乡镇（个）", "places")];
     let heads: Vec<&str> = first.into_iter().chain(names.iter().map(String::as_str)).collect();
-    page.table(lang.t("按行政区划", "By division"), &heads, rows)
+    page.table(lang.t("按行政区划", "By division"), &heads, rows).with_total(total)
 }
 
 fn totals(lang: Lang, page: Page, summary: &View, published: &[AgencyFigures]) -> Page {

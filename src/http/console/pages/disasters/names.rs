@@ -1,6 +1,6 @@
 //! Display formatting of the names, units and figures in disaster reports.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 use time::{OffsetDateTime, format_description::well_known::Rfc3339};
@@ -9,7 +9,8 @@ use super::super::super::{
     i18n::Lang,
     view::{Cell, format_timestamp, thousands},
 };
-use disaster::{level, pad_division_code, stem};
+pub(super) use crate::names::code as entry;
+use disaster::{Report, level, pad_division_code, stem};
 use model::china::{codes::CodeLists, division};
 
 /// The main indicators, which come first in every report to the ministry.
@@ -31,17 +32,14 @@ pub(super) fn figure_cell(figures: &BTreeMap<String, Value>, code: &str) -> Cell
     figures.get(code).map_or_else(|| Cell::from("–").with_style("number none"), figure)
 }
 
-/// Returns the localized name of `code` in the code list `list`.
-pub(super) fn entry(lang: Lang, list: &str, code: &str) -> String {
-    let found = CodeLists::embedded().get(list).and_then(|list| list.find(code));
-    found.map_or_else(
-        || code.to_owned(),
-        |entry| lang.t(&entry.zh, if entry.en.is_empty() { &entry.zh } else { &entry.en }).to_owned(),
-    )
-}
-
 pub(super) fn indicator(lang: Lang, code: &str) -> String {
-    entry(lang, "disaster_indicators", code)
+    let name = entry(lang, "disaster_indicators", code);
+    // This indicator is the sum of what the reports state, which need not equal the number of townships that have reported.
+    if code == "A01" {
+        lang.pick(format!("{name}（各报告填报数之和）"), format!("{name} (as stated in the reports)"))
+    } else {
+        name
+    }
 }
 
 /// Returns the localized unit of measure, such as persons or hectares, of the disaster indicator `code`.
@@ -83,6 +81,17 @@ pub(super) fn place_in(of: &str, code: &str) -> String {
     let digits = code.split('-').find(|part| part.len() == 12).unwrap_or(code);
     let county = division::find(digits.get(..6).unwrap_or_default()).filter(|_| level(of) < 3 && level(digits) > 3);
     county.map_or_else(String::new, |county| county.name.to_owned()) + &place_of(code)
+}
+
+/// Names a disaster by its hazard and the first counties that reported it.
+pub(super) fn disaster_name(lang: Lang, reports: &[Report], hazard: &str) -> String {
+    let counties: BTreeSet<&str> = reports.iter().filter_map(|report| report.division.get(..6)).collect();
+    let named: Vec<String> = counties.iter().take(2).map(|county| place_of(&pad_division_code(county))).collect();
+    let (places, count, hazard) = (named.join(lang.t("、", ", ")), counties.len(), entry(lang, "hazard_codes", hazard));
+    match count {
+        0..=2 => lang.pick(format!("{places}{hazard}"), format!("{hazard} in {places}")),
+        _ => lang.pick(format!("{places}等 {count} 个县区{hazard}"), format!("{hazard} in {count} counties, including {places}")),
+    }
 }
 
 /// Returns the Chinese name of the office that submits and stamps disaster reports for the administrative division `of`, such

@@ -72,7 +72,7 @@ async fn report_page(console: &Console, viewer: &Viewer, event: &str, key: &str)
         let heads = [lang.t("疑问", "question"), lang.t("数据", "figures")];
         page = page.table(lang.t("数据疑问", "Questions"), &heads, warnings.iter().map(row).collect());
     }
-    page = figures(lang, page, &scope, report, &warnings);
+    page = super::explanation::add(console, viewer, figures(lang, page, &scope, report, &warnings), report).await?;
     if viewer.may(Permission::Decide) && report_actions::may_act(report, ReportAction::Check, &office(viewer)) {
         let needed = report.is_unchecked() && !warnings.is_empty();
         page = page
@@ -90,7 +90,7 @@ async fn report_page(console: &Console, viewer: &Viewer, event: &str, key: &str)
         };
         let late = if one.late == 0 { lang.t("按时", "on time").to_owned() } else { format_duration(lang, one.late) };
         let late = Cell::from(late).rank(one.late);
-        let [officer, reason] = [&one.officer, &one.reason].map(|text| Cell::from(text.as_str()));
+        let (officer, reason) = (Cell::officer(&one.officer), Cell::from(one.reason.as_str()));
         vec![format_timestamp(one.at).into(), names::bureau(&one.office).into(), officer, what.into(), late, reason]
     };
     let heads = lang.t("时间|单位|经办人|办理|逾期|理由", "at|office|officer|what|late by|reason");

@@ -36,8 +36,15 @@ pub(in super::super::super) async fn send(
     submitted: form::SubmittedForm,
 ) -> Response {
     match confirm_or_submit(&console, &submitted, &event).await {
-        Ok(Some(page)) => render(&submitted.viewer, &page, StatusCode::OK),
-        Ok(None) => Redirect::to(&page_url(&event)).into_response(),
+        Ok(Some(page)) => render(&submitted.viewer, page, StatusCode::OK),
+        Ok(None) if submitted.fields.get("deed") == "none" => Redirect::to(&page_url(&event)).into_response(),
+        Ok(None) => {
+            let text = submitted.viewer.lang.t(
+                "已登记报送。请导出报送表，盖章后报民政部。",
+                "Recorded. Export the report, seal it and send it to the ministry.",
+            );
+            view::after_action(&submitted.viewer, Ok((page_url(&event), text.to_owned())))
+        }
         Err(fault) => view::fault(&submitted.viewer, &fault),
     }
 }
@@ -80,11 +87,18 @@ fn confirm(lang: Lang, scope: &DisasterScope, overview: &MinistryOverview<'_>, f
     let row =
         |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), figure_cell(&overview.verified.totals, code)];
     let heading = match lang {
-        Lang::Zh => format!("以下数据将由{}报送民政部，共 {} 份报告", names::bureau(&scope.of), overview.ready.len()),
-        Lang::En => format!("These figures, from {} reports, will be sent to the ministry", overview.ready.len()),
+        Lang::Zh => format!("以下数据将登记为{}报送民政部的数据，共 {} 份报告", names::bureau(&scope.of), overview.ready.len()),
+        Lang::En => format!("These figures, from {} reports, will be recorded as reported to the ministry", overview.ready.len()),
     };
     let heads = [lang.t("指标", "indicator"), lang.t("单位", "unit"), lang.t("数量", "figure")];
     let mut page = Page::new(&title(lang, &scope.of)).table(&heading, &heads, MAIN_INDICATORS.iter().map(row).collect());
+    page = page.note(
+        "",
+        lang.t(
+            "平台只作登记，不会代为发送：确认后请导出报送表，盖章后报民政部。",
+            "The hub records this and sends nothing. Afterwards, export the report and send it.",
+        ),
+    );
     if !overview.left_out.is_empty() {
         let count = overview.left_out.len();
         page = page.note(
@@ -104,7 +118,7 @@ fn confirm(lang: Lang, scope: &DisasterScope, overview: &MinistryOverview<'_>, f
         Input::hidden("confirmed", "yes"),
     ];
     let button = |value, label: &str| view::Button { name: "deed", value, label: label.to_owned() };
-    let buttons = vec![button("send", lang.t("确认报送", "Send them")), button("none", lang.t("不报送，返回", "Cancel"))];
+    let buttons = vec![button("send", lang.t("确认并登记", "Record it")), button("none", lang.t("不报送，返回", "Cancel"))];
     let caption = lang.t("确认", "Confirm").to_owned();
     page.with(Part::Form(Form { caption, action: page_url(&scope.event), method: "post", inputs, buttons }))
 }

@@ -19,7 +19,9 @@ use super::{
     DisasterScope, MAIN_INDICATORS, below, entry, figure_cell, gaps, indicator, load_scope, names, unit,
 };
 use disaster::{
-    Report, trend,
+    Report,
+    ministry_report::ministry_overview,
+    trend,
     view::{View, roll_up},
 };
 use errors::Fault;
@@ -56,11 +58,27 @@ async fn compose(console: &Console, viewer: &Viewer, event: &str, fields: &Field
     let page = head(lang, page, &scope, &summary, end);
     let page = figures(lang, page, &summary);
     let page = gaps::higher(lang, below(lang, page, event, &summary), &summary);
+    Ok(page.with(signature_lines(lang)))
+}
+
+pub(super) fn signature_lines(lang: Lang) -> Part {
     let signs = lang.t(
         "单位负责人：|统计负责人：|填表人：|联系电话：|报出日期：　　年　　月　　日|（盖章）",
         "Head of the bureau:|Head of statistics:|Filled in by:|Telephone:|Date:|Seal:",
     );
-    Ok(page.with(Part::Signs(signs.split('|').map(str::to_owned).collect())))
+    Part::Signs(signs.split('|').map(str::to_owned).collect())
+}
+
+/// Says how many of the reports in the totals the office has not verified yet. The report to the ministry leaves those out.
+fn coverage(lang: Lang, scope: &DisasterScope, end: i64) -> String {
+    let overview = ministry_overview(&scope.event, &scope.reports, &scope.of, end);
+    match overview.left_out.iter().filter(|(_, report)| report.is_some_and(|report| report.status != "RETURNED")).count() {
+        0 => lang.t("均为已审核的数据", "all figures are verified").to_owned(),
+        count => lang.pick(
+            format!("含 {count} 个乡镇（街道）尚未审核的最新数据；报送民政部的数据不含这部分"),
+            format!("includes the unverified figures of {count} townships, which the report to the ministry leaves out"),
+        ),
+    }
 }
 
 /// Adds the controls that are not printed: the cut-off day selector and the workbook export link. `ends` holds the end of each
@@ -76,7 +94,7 @@ fn choose(lang: Lang, page: Page, scope: &DisasterScope, ends: &[i64], end: i64)
     let caption = lang.t("用浏览器的打印功能打印（A4）", "Print this page with the browser (A4)");
     let book = format!("{url}?division={}&until={}&book=1", scope.of, names::day(end));
     page.with(Form::get(caption, &url, inputs, lang.t("查看", "Show")))
-        .with(Part::Link { text: lang.t("导出统计表（工作簿）", "Export as a workbook").to_owned(), href: book })
+        .with(Part::Link { text: lang.t("导出统计表（Excel）", "Export to Excel").to_owned(), href: book })
 }
 
 fn head(lang: Lang, page: Page, scope: &DisasterScope, summary: &View, end: i64) -> Page {
@@ -87,9 +105,10 @@ fn head(lang: Lang, page: Page, scope: &DisasterScope, summary: &View, end: i64)
         [
             (lang.t("填报单位", "Bureau"), names::bureau(&scope.of).into()),
             (lang.t("灾种", "Hazard"), entry(lang, "hazard_codes", &summary.hazard).into()),
+            (lang.t("统计口径", "Coverage"), coverage(lang, scope, end).into()),
             (lang.t("统计时段", "Period"), format!("{began} {} {}", lang.t("至", "to"), names::format_cutoff(newest)).into()),
             (
-                lang.t("已报 / 全部乡镇（街道）", "Townships counted"),
+                lang.t("已报 / 辖区全部乡镇（街道）", "Townships counted"),
                 format!("{} / {}", summary.places.counted, summary.places.townships).into(),
             ),
         ],
@@ -109,7 +128,7 @@ pub(super) fn period(reports: &[Report], summary: &View, end: i64) -> (i64, i64)
 }
 
 /// Adds the table of a disaster's totals for every reported indicator. The main indicators are listed even if unreported.
-fn figures(lang: Lang, page: Page, summary: &View) -> Page {
+pub(super) fn figures(lang: Lang, page: Page, summary: &View) -> Page {
     let codes: BTreeSet<&str> = summary.totals.keys().map(String::as_str).chain(MAIN_INDICATORS).collect();
     let row = |code: &&str| vec![indicator(lang, code).into(), unit(lang, code).into(), figure_cell(&summary.totals, code)];
     let heads = [lang.t("指标名称", "indicator"), lang.t("计量单位", "unit"), lang.t("数量", "figure")];
@@ -139,6 +158,7 @@ mod tests {
             status: status.to_owned(),
             indicators: BTreeMap::new(),
             sent: None,
+            earlier: disaster::EarlierVersions::default(),
             explained: false,
             population: 0,
             county_at: 0,

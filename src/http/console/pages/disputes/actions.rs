@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::{
     super::super::{
-        Console, NOT_FOUND,
+        Console, FORBIDDEN, NOT_FOUND,
         access::{divisions, not_found},
         form::{SubmittedForm, foreign_form_error},
         i18n::Lang,
@@ -48,12 +48,15 @@ pub(in super::super::super) async fn reply(
             _ => return Err(foreign_form_error()),
         };
         let dispute = find(&console, &form.viewer, &id).await?;
+        if dispute.officer == form.viewer.name {
+            return Err(Fault::new(FORBIDDEN, "you cannot answer your own dispute"));
+        }
         // Do not let an officer overturn an answer that their page did not show.
         if decision == Answer::Rejected && dispute.promised_at > 0 && form.fields.get("upheld").is_empty() {
             return Err(Fault::new(db::WRITE_CONFLICT, "it has been upheld in the meantime").hint("reload the page"));
         }
         // Likewise, do not accept a newer record as the correction unless the page mentioned it.
-        if decision == Answer::Upheld && dispute.newer_record == "unknown" && form.fields.get("newer").is_empty() {
+        if decision == Answer::Upheld && super::needs_confirmation(&dispute) && form.fields.get("newer").is_empty() {
             return Err(Fault::new(db::WRITE_CONFLICT, "a newer record has arrived in the meantime").hint("reload the page"));
         }
         let disputes = dispute_store_for(&console, &form);
@@ -62,10 +65,8 @@ pub(in super::super::super) async fn reply(
             .await
             .map(drop)
     };
-    match result.await {
-        Ok(()) => Redirect::to(&format!("/console/disputes/{id}")).into_response(),
-        Err(fault) => view::fault(&form.viewer, &fault),
-    }
+    let message = form.viewer.lang.t("答复已提交。", "The answer is saved.").to_owned();
+    view::after_action(&form.viewer, result.await.map(|()| (format!("/console/disputes/{id}"), message)))
 }
 
 /// Builds the form that opens a dispute about a field of the record delivered as event `event`. Returns `None` if `dataset` has
@@ -87,7 +88,11 @@ pub(in super::super) fn form(console: &Console, lang: Lang, event: &str, dataset
 /// to its page.
 pub(in super::super::super) async fn begin(State(console): State<Arc<Console>>, form: SubmittedForm) -> Response {
     match open_dispute(&console, &form).await {
-        Ok(page) => Redirect::to(&page).into_response(),
+        Ok(page) if page.ends_with("?known=1") => Redirect::to(&page).into_response(),
+        Ok(page) => view::after_action(
+            &form.viewer,
+            Ok((page, form.viewer.lang.t("更正申请已提交。", "The dispute is open.").to_owned())),
+        ),
         Err(fault) => view::fault(&form.viewer, &fault),
     }
 }

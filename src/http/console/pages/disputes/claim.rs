@@ -8,13 +8,15 @@ use super::{
         access::DataAccess,
         i18n::Lang,
         masked,
-        view::{Cell, Form, Input, Page, Part},
+        view::{Cell, Page, Part},
         viewer::Viewer,
     },
     dispute_store,
 };
-use auth::role::Permission;
-use disputes::list::{self, Dispute};
+use disputes::{
+    list::{self, Dispute},
+    values,
+};
 use errors::Fault;
 use model::schema::DatasetSchema;
 
@@ -31,16 +33,21 @@ pub(super) async fn add_claim(
     if let Some(reason) = reason {
         let access = DataAccess { what: "claim", about: &dispute.event_id, system: &dispute.system, dataset: &dispute.dataset };
         console.audit_access(viewer, &[access], reason).await?;
-        page = page
-            .note("good", lang.t("以下为完整信息，本次查看已记入审计日志。", "Shown unmasked. Your access is in the audit log."));
     }
-    let claim = list::claim(&dispute_store(console), dispute).unwrap_or_default();
+    let disputes = dispute_store(console);
+    let (mut claim, values) =
+        (list::claim(&disputes, dispute).unwrap_or_default(), values::load(&disputes, dispute).await.unwrap_or_default());
+    if values.contradicts_proposal() && dispute.outcome != "rejected" {
+        let text = lang.t(
+            "来源系统发来的新值与建议的值不同，请核实哪一个正确。",
+            "The source's new value differs from the proposed one. Check which is right.",
+        );
+        page = page.note("warn", text);
+    }
+    claim["newer"] = values.newer.unwrap_or_default();
     let schema = console.hub.registry.latest(&dispute.dataset.as_str().into());
     let rows = rows(lang, schema, &dispute.pointer, &claim, reason.is_some());
-    let caption = lang.t("查看完整信息", "Show unmasked");
-    let form = Form::post(caption, format!("/console/disputes/{}/unmask", dispute.id), vec![Input::reason(lang)], caption);
-    let page = page.with(Part::Pairs { caption: lang.t("申请内容", "Claim").to_owned(), rows });
-    Ok(page.with_some((reason.is_none() && viewer.may(Permission::Unmask)).then_some(form)))
+    Ok(crate::pages::unmask::offer(viewer, page.with(Part::Pairs { caption: lang.t("申请内容", "Claim").to_owned(), rows })))
 }
 
 /// Builds the labelled rows of a dispute's problem description, proposed value and rejection reason. Unless `plain` is set, the
@@ -48,7 +55,9 @@ pub(super) async fn add_claim(
 fn rows(lang: Lang, schema: Option<&DatasetSchema>, pointer: &str, claim: &Value, plain: bool) -> Vec<(String, Cell)> {
     let all = [
         (lang.t("问题", "Problem"), &claim["problem"], None),
+        (lang.t("原值", "Disputed value"), &claim["disputed"], schema),
         (lang.t("建议的值", "Proposed value"), &claim["proposed"], schema),
+        (lang.t("来源系统的新值", "New value at the source"), &claim["newer"], schema),
         (lang.t("驳回原因", "Rejected because"), &claim["rejected_because"], None),
     ];
     let mut rows = Vec::new();
@@ -74,7 +83,7 @@ mod tests {
         let claim = serde_json::json!({ "problem": "姓名写错", "proposed": "王芳", "rejected_because": "" });
         let texts =
             |plain| rows(Lang::En, None, "/name", &claim, plain).into_iter().map(|(_, cell)| cell.text).collect::<Vec<_>>();
-        assert_eq!(texts(false), ["*** (4 characters)", "*** (2 characters)"]);
+        assert_eq!(texts(false), ["***", "***"]);
         assert_eq!(texts(true), ["姓名写错", "王芳"]);
     }
 }

@@ -16,11 +16,11 @@ pub(super) use actions::{begin, form, reply};
 use super::super::{
     Console,
     access::{divisions, not_found},
-    form::{Fields, SubmittedForm},
+    form::Fields,
     i18n::{Lang, localized_term},
-    names,
+    names, pickup_status,
     record_fields::field_name,
-    view::{Cell, Form, Input, Page, Part, format_timestamp, show},
+    view::{Cell, Form, Health, Input, Page, Part, format_timestamp, show},
     viewer::Viewer,
 };
 use auth::role::Permission;
@@ -112,21 +112,7 @@ pub(in super::super) async fn one(
     RawQuery(query): RawQuery,
 ) -> Response {
     let is_duplicate = Fields::parse(query.unwrap_or_default().as_bytes()).non_empty("known").is_some();
-    show(&viewer, detail_page(&console, &viewer, &id, is_duplicate, None).await)
-}
-
-/// Handles `POST /console/disputes/{id}/unmask`: shows a dispute with its problem description and proposed value unmasked. The
-/// user must give a reason, which is written to the audit log.
-pub(in super::super) async fn unmask(
-    State(console): State<Arc<Console>>,
-    Path(id): Path<String>,
-    form: SubmittedForm,
-) -> Response {
-    let page = match form.viewer.need(Permission::Unmask).and_then(|()| form.fields.reason()) {
-        Ok(reason) => detail_page(&console, &form.viewer, &id, false, Some(reason)).await,
-        Err(fault) => Err(fault),
-    };
-    show(&form.viewer, page)
+    show(&viewer, detail_page(&console, &viewer, &id, is_duplicate, viewer.unmask_reason.as_deref()).await)
 }
 
 /// Builds a dispute's page, unmasked if there is a `reason`. `is_duplicate` adds a notice that the viewer just submitted a
@@ -153,22 +139,33 @@ async fn detail_page(
             (lang.t("结果", "Outcome"), outcome(lang, &dispute).into()),
             (lang.t("来源系统", "System"), console.system(lang, &dispute.system).into()),
             (lang.t("申请单位", "Requested by"), asked_by(console, lang, &dispute.opened_by).into()),
+            (lang.t("申请人", "Opened by"), Cell::officer(&dispute.officer)),
+            (lang.t("答复人", "Answered by"), answered_by(lang, &dispute)),
             (lang.t("期限", "Until"), dispute.due_on.as_str().into()),
             (lang.t("数据记录", "Record"), Cell::link(lang.t("查看", "Look"), record)),
         ],
     );
+    let unfetched = pickup_status::unfetched(&console.hub.store, receivers.iter().map(|one| one.delivery_id.as_str())).await;
+    let unfetched = unfetched.map_err(|error| error.fault())?;
+    let count = unfetched.len();
+    let text = lang
+        .pick(format!("{count} 个单位尚未领取更正后的数据。"), format!("{count} receivers have not fetched the correction yet."));
+    let page = if count > 0 { page.note("warn", text) } else { page };
     let page = claim::add_claim(console, viewer, &dispute, reason, page).await?;
     let row = |receiver: &Receiver| {
         let state = match receiver.state.as_str() {
-            "received" => lang.t("已收到正确数据", "has the correct value"),
-            "waived" => lang.t("不再等待", "no longer awaited"),
-            "sent" => lang.t("已推送", "sent"),
-            _ => lang.t("等待更正数据", "waits"),
+            "waived" => Cell::tag(lang.t("不再等待", "waived"), Health::Idle),
+            _ if unfetched.contains_key(&receiver.delivery_id) => Cell::tag(lang.t("待领取", "not fetched yet"), Health::Warn),
+            "received" if receiver.kind == "withdrawal" => {
+                Cell::tag(lang.t("已收到撤回通知", "has the withdrawal"), Health::Healthy)
+            }
+            "received" => Cell::tag(lang.t("已收到更正数据", "has the correction"), Health::Healthy),
+            _ => Cell::tag(lang.t("等待推送", "queued"), Health::Warn),
         };
         vec![
             console.receiver(lang, &receiver.subscription).into(),
             names::purpose(lang, &receiver.purpose).into(),
-            state.into(),
+            state,
             format_timestamp(receiver.at).into(),
         ]
     };
@@ -181,26 +178,46 @@ async fn detail_page(
         none,
     );
     let can_answer = viewer.may(Permission::Decide) && matches!(dispute.state.as_str(), "opened" | "sent");
+    if can_answer && dispute.officer == viewer.name {
+        return Ok(page
+            .note("", lang.t("这是您提出的申请，须由其他人答复。", "You opened this dispute, so someone else must answer it.")));
+    }
     Ok(page.with_some(can_answer.then(|| answer_form(lang, &dispute))))
+}
+
+fn answered_by(lang: Lang, dispute: &Dispute) -> Cell {
+    if dispute.answered_by == "record" {
+        lang.t("来源系统更正了记录", "the source's corrected record").into()
+    } else {
+        Cell::officer(&dispute.answered_by)
+    }
 }
 
 fn outcome(lang: Lang, one: &Dispute) -> &'static str {
     match one.outcome.as_str() {
         "corrected" => lang.t("已更正", "corrected"),
         "rejected" => lang.t("原值无误", "the value is correct"),
+        _ if one.newer_record == NOT_AS_PROPOSED => lang.t("新值与建议的值不同，待确认", "the new value is not the proposed one"),
         _ if one.promised_at > 0 => lang.t("确有错误，等待来源系统更正", "it is wrong, the corrected record is awaited"),
         _ => "–",
     }
 }
 
+/// The value of [`Dispute::newer_record`] if the source has sent another value than the proposed one.
+const NOT_AS_PROPOSED: &str = "not-as-proposed";
+
+/// Returns whether upholding a dispute accepts a newer record as its correction, although the hub could not tell that it is one.
+fn needs_confirmation(dispute: &Dispute) -> bool {
+    matches!(dispute.newer_record.as_str(), "unknown" | NOT_AS_PROPOSED)
+}
+
 /// Builds the form with which an officer upholds or rejects a dispute. It has a drop-down and one button, because with two
 /// buttons Enter would always uphold. A rejection reason, which must be encrypted, would then be written to the audit log.
 fn answer_form(lang: Lang, one: &Dispute) -> Part {
-    // No stored copy shows whether the newer record has a different value. By upholding, the officer confirms that it does.
-    let has_newer = one.newer_record == "unknown";
+    let has_newer = needs_confirmation(one);
     let upholds = match has_newer {
         true => {
-            lang.t("确有错误，来源系统此后发来的记录已经更正", "It was wrong, and the newer record from its system corrects it")
+            lang.t("确有错误，来源系统此后发来的值是正确的", "It was wrong, and the newer record from its system corrects it")
         }
         false => lang.t("确有错误，由来源系统更正", "It is wrong, and its system will correct it"),
     };

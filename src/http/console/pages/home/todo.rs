@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use super::super::super::{
     Console,
     i18n::Lang,
-    pages::disasters::{office, unchecked::unchecked},
+    pages::{
+        approvals,
+        disasters::{office, unchecked::unchecked},
+    },
     view::{Cell, Page, division_name, thousands},
     viewer::Viewer,
 };
@@ -34,6 +37,14 @@ pub(super) struct ToDo {
     href: String,
     verb: &'static str,
 }
+
+impl ToDo {
+    pub fn is_approval(&self) -> bool {
+        self.href == APPROVALS
+    }
+}
+
+const APPROVALS: &str = "/console/failures";
 
 /// Returns the caption of the home page's work list. `all` is the total number of pending items, which is mentioned if not all
 /// are shown.
@@ -148,6 +159,21 @@ pub(super) async fn disasters(store: &Store, viewer: &Viewer, today: &str) -> Re
             verb: lang.t("去审核", "Review"),
         })
         .collect())
+}
+
+/// Returns one work item for each request that the viewer can approve. Someone is waiting for it, so it is due today.
+pub(super) async fn approvals(console: &Console, viewer: &Viewer, today: &str) -> Result<Vec<ToDo>, Error> {
+    let (lang, requests) = (viewer.lang, approvals::oldest(&console.hub.store, viewer).await?);
+    let todo = |request: &approvals::ApprovalRequest| ToDo {
+        due_on: today.to_owned(),
+        severity: super::super::alerts::severity_cell(lang, "high"),
+        what: approvals::caption(console, lang, request),
+        about: viewer.officer(&request.requested_by),
+        amount: 0,
+        href: APPROVALS.to_owned(),
+        verb: lang.t("去审批", "Decide"),
+    };
+    Ok(requests.iter().filter(|request| request.requested_by != viewer.name).map(todo).collect())
 }
 
 /// Returns one work item per group of dead letters, due one workday after its first failure.

@@ -50,15 +50,22 @@ async fn detail_page(console: &Console, viewer: &Viewer, partner: &Partner) -> R
     if status.health < Health::Idle {
         page = page.note("bad", status.reason.as_str());
     }
-    if let Some(reason) = &partner.unreachable {
+    // Only the process that delivers needs the partner's secrets, so their absence here proves nothing.
+    if let Some(reason) = partner.unreachable.as_ref().filter(|_| snapshot.pickups.contains_key(&partner.slug)) {
         page = page.note("", lang.t("尚未约定接收地址或访问凭证，数据暂存待领取", &reason.to_string()));
     }
     let (queue, pickup) = (snapshot.queue(&partner.slug), snapshot.pickups.get(&partner.slug));
+    if snapshot.dead_letter_count(&partner.slug) > 0 {
+        page = page.link(
+            lang.t("查看推送失败的数据", "Show the failed deliveries"),
+            format!("/console/failures?subscription={}", partner.slug),
+        );
+    }
     page = page.pairs(
         lang.t("现状", "Now"),
         [
             (lang.t("状态", "State"), Cell::health(lang, status.health)),
-            (lang.t("方式", "Transport"), endpoint(lang, partner.endpoint()).into()),
+            (lang.t("方式", "Transport"), endpoint(lang, partner).into()),
             (lang.t("领取情况", "Fetched"), pickup_text(lang, partner, pickup).into()),
             (lang.t("每秒推送", "Delivered per second"), queue.map_or_else(|| "–".into(), |line| line.rate.to_string().into())),
             (lang.t("排队", "Waiting"), queue.map_or_else(|| "–".into(), |line| thousands(line.messages).into())),
@@ -70,6 +77,10 @@ async fn detail_page(console: &Console, viewer: &Viewer, partner: &Partner) -> R
     );
     let forms = controls::forms(&console.hub.store, viewer, PauseTarget::Partner, &partner.slug, false).await?;
     page = forms.into_iter().fold(page, Page::with);
+    if let Some(token) = console.hub.demo_token.get() {
+        let text = lang.t("以该单位的身份打开对接单位门户（仅演示环境）", "Open this partner's portal (demo only)");
+        page = page.link(text, format!("/portal/login/demo?token={token}&partner={}", partner.slug));
+    }
     page = quota(console, lang, page, partner).await.map_err(failed)?;
     page = key_table(lang, page, &found);
     page = certificate_table(console, lang, page, partner).await;
@@ -94,18 +105,18 @@ async fn quota(console: &Console, lang: Lang, page: Page, partner: &Partner) -> 
     ))
 }
 
-fn key_table(lang: Lang, page: Page, found: &[Key]) -> Page {
+pub(crate) fn key_table(lang: Lang, page: Page, found: &[Key]) -> Page {
     let now = clock::millis();
     let row = |key: &Key| {
-        let health = match key.valid_to {
-            _ if !key.is_valid(now) => Health::Idle,
-            0 => Health::Healthy,
-            _ => Health::Warn,
+        let state = match key.valid_to {
+            _ if !key.is_valid(now) => Cell::tag(lang.t("已停用", "retired"), Health::Idle),
+            0 => Cell::tag(lang.t("有效", "valid"), Health::Healthy),
+            _ => Cell::tag(lang.t("即将停用", "expiring"), Health::Warn),
         };
         let left = if key.valid_to == 0 { Cell::number("–") } else { Cell::count((key.valid_to - now).max(0) / clock::DAY_MS) };
         let algorithm = key.public.split(':').next().unwrap_or_default();
         vec![
-            Cell::health(lang, health),
+            state,
             Cell::code(key.id()),
             algorithm.into(),
             format_timestamp(key.added_at).into(),
@@ -161,7 +172,7 @@ fn agreements(console: &Console, lang: Lang, page: Page, all: &[Agreement]) -> P
             names::purpose(lang, &one.purpose).into(),
             one.legal_basis.as_str().into(),
             clock::iso_date(one.valid_to).into(),
-            days(one.days_left(today)),
+            days(lang, one.days_left(today)),
             fields(console, lang, &one.dataset, listed).into(),
         ]
     };

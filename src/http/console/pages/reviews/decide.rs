@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::{
     extract::{Path, State},
-    response::{IntoResponse, Redirect, Response},
+    response::Response,
 };
 
 use super::{
@@ -26,6 +26,8 @@ enum DecisionOutcome {
     NeedsConfirmation(Page),
     /// The decision was applied. Holds the ID of the resulting merge, or is empty if there was none.
     Done(String),
+    /// An earlier decision was undone.
+    Reopened,
 }
 
 /// Handles `POST /console/reviews/{id}`: applies an officer's decision on an identity review task. A decision with serious
@@ -35,13 +37,26 @@ pub(in super::super::super) async fn answer(
     Path(id): Path<String>,
     form: SubmittedForm,
 ) -> Response {
-    match decide(&console, &form, &id).await {
-        Ok(DecisionOutcome::NeedsConfirmation(page)) => show(&form.viewer, Ok(page)),
-        Ok(DecisionOutcome::Done(change)) if change.is_empty() => Redirect::to("/console/reviews").into_response(),
+    let lang = form.viewer.lang;
+    let (page, message) = match decide(&console, &form, &id).await {
+        Ok(DecisionOutcome::NeedsConfirmation(page)) => return show(&form.viewer, Ok(page)),
+        Ok(DecisionOutcome::Reopened) => {
+            (format!("/console/reviews/{id}"), lang.t("已撤销认定，请重新核实。", "The task is open again."))
+        }
+        Ok(DecisionOutcome::Done(change)) if change.is_empty() => (
+            "/console/reviews".to_owned(),
+            lang.t(
+                "已记录。对两人的认定可在“合并与拆分”中查看和撤销。",
+                "Saved. Decisions about two persons are listed under merges and splits.",
+            ),
+        ),
         // Show the merge's page, where it can be undone.
-        Ok(DecisionOutcome::Done(change)) => Redirect::to(&super::super::decisions::change_url(&change)).into_response(),
-        Err(fault) => view::fault(&form.viewer, &fault),
-    }
+        Ok(DecisionOutcome::Done(change)) => {
+            (super::super::decisions::change_url(&change), lang.t("已合并为同一人。", "The persons are merged."))
+        }
+        Err(fault) => return view::fault(&form.viewer, &fault),
+    };
+    view::after_action(&form.viewer, Ok((page, message.to_owned())))
 }
 
 /// Builds the confirmation page for `answer`, an identity review decision such as merging two persons. Confirmation is needed
@@ -110,15 +125,16 @@ fn confirm(lang: Lang, sides: &ReviewSides, answer: Answer, reason: &str, obsole
 }
 
 async fn decide(console: &Console, form: &SubmittedForm, id: &str) -> Result<DecisionOutcome, Fault> {
+    let reason = format!("{}: {}", form.viewer.name, form.fields.reason()?);
+    let mut sides = sides(console, &form.viewer, id).await?;
     let answer = match form.fields.get("answer") {
+        "reopen" => return console.stewardship()?.reopen_review(id, &reason).await.map(|()| DecisionOutcome::Reopened),
         "accept" => Answer::Accept,
         "reject" => Answer::Reject,
         "correct" => Answer::Correct,
         "later" => Answer::Later,
         _ => return Err(foreign_form_error()),
     };
-    let reason = format!("{}: {}", form.viewer.name, form.fields.reason()?);
-    let mut sides = sides(console, &form.viewer, id).await?;
     // The decision applies to the persons that the first page compared, also after the confirmation step.
     sides.stamp = form.fields.non_empty("shown").unwrap_or(sides.stamp);
     let accepts = matches!(answer, Answer::Accept | Answer::Correct);

@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     extract::{Path, State},
-    response::{IntoResponse, Redirect, Response},
+    response::Response,
 };
 
 use super::{ProviderStatus, household, provider_statuses, state};
 use crate::{
-    Console,
+    Console, INVALID_CHOICE,
     access::{CHAIN, not_found},
     error_text,
     form::SubmittedForm,
@@ -27,7 +27,7 @@ use model::{
     clock,
 };
 use verification::repository::requests::{RequestOverview, request_overview};
-use verification::{outstanding, providers::ProviderConfig, report};
+use verification::{outstanding, providers::ProviderConfig};
 
 /// Loads the overview of the household asset verification with the request number `request`. Fails with not-found if it does
 /// not exist or is outside the viewer's division.
@@ -40,23 +40,6 @@ async fn load_visible(console: &Console, viewer: &Viewer, request: &str) -> Resu
 /// data provider.
 pub(crate) async fn one(State(console): State<Arc<Console>>, viewer: Viewer, Path(request): Path<String>) -> Response {
     show(&viewer, detail_page(&console, &viewer, &request).await)
-}
-
-/// Adds a note to `page` if the newest report of the household verification `request` is partial because of foreign currency
-/// assets, even though all providers may have answered. An unreadable report does not fail the page.
-async fn with_foreign_currency_note(page: Page, console: &Console, lang: Lang, request: &str) -> Page {
-    let books = console.hub.books();
-    match report::newest(&books, request).await {
-        Ok(Some(newest)) if newest["result_of_answers"] == "PARTIAL" => page.note(
-            "",
-            lang.t(
-                "该户有外币资产，报告未计入合计，也未作出结论：请按报告中的金额折算后判断。",
-                "The household has assets in other currencies. The report lists the amounts but gives no verdict. Convert \
-                 them before you decide.",
-            ),
-        ),
-        _ => page,
-    }
 }
 
 /// Returns a sentence saying why the household verification `request` was last rejected, which only the audit log stores.
@@ -128,11 +111,12 @@ async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Resul
             (lang.t("申请时间", "Requested at"), format_timestamp(overview.at).into()),
         ],
     );
+    let has_report = matches!(overview.state.as_str(), "REPORTED" | "CLOSED") && viewer.unmask_reason.is_some();
     let is_refused = overview.state == "REFUSED";
     if is_refused && let Some(reason) = refusal(&console.hub.store, lang, request).await {
         page = page.note("bad", reason);
     }
-    let page = with_foreign_currency_note(page, console, lang, request).await;
+    let page = super::report::add(console, viewer, page, request, &overview.members).await?;
     let none = ProviderStatus::default();
     let row = |source: &ProviderConfig| {
         let one = statuses.get(source.code()).unwrap_or(&none);
@@ -148,45 +132,80 @@ async fn detail_page(console: &Console, viewer: &Viewer, request: &str) -> Resul
     let rows = console.hub.books().providers.iter().map(row).collect();
     let heads = [lang.t("单位", "who"), lang.t("状态", "state"), lang.t("答复期限", "until"), lang.t("原因", "why")];
     let page = page.table(lang.t("银行和其他单位", "Banks and others"), &heads, rows);
-    if !viewer.may(Permission::Decide) || statuses.values().all(|one| one.waiting == 0) {
-        return Ok(page);
+    let remindable = remindable(console, &statuses);
+    if !viewer.may(Permission::Decide) || remindable.is_empty() || overview.state == "CLOSED" {
+        return Ok(page.with_some(has_report.then(|| super::report::signature_lines(lang))));
     }
+    let (late, all) = (remindable.iter().filter(|(_, is_late)| *is_late).count(), remindable.len());
+    let mut choices =
+        vec![(ALL.to_owned(), lang.pick(format!("全部未答复的 {all} 家"), format!("all {all} that have not answered")))];
+    if late > 0 {
+        choices.insert(0, (LATE.to_owned(), lang.pick(format!("已逾期的 {late} 家"), format!("the {late} that are late"))));
+    }
+    choices.extend(
+        remindable.iter().map(|(provider, _)| (provider.code().to_owned(), lang.t(&provider.name, provider.code()).to_owned())),
+    );
+    let inputs = vec![Input::choice("provider", lang.t("催办单位", "Whom"), choices, ""), Input::opinion(lang)];
     let caption =
-        lang.t("催办：通过接口或文件再次发送未答复的查询", "Remind: resend the unanswered queries, by API call or file");
-    Ok(page.with(Form::post(caption, format!("/console/checks/{request}"), vec![Input::reason(lang)], lang.t("催办", "Remind"))))
+        lang.t("催办：再次发送查询，已逾期的重新计算答复期限", "Remind: send the queries again. Late ones get a new deadline");
+    let page = page.with(Form::post(caption, format!("/console/checks/{request}"), inputs, lang.t("催办", "Remind")));
+    Ok(page.with_some(has_report.then(|| super::report::signature_lines(lang))))
 }
 
-/// Handles `POST /console/checks/{request}`: schedules all unanswered queries of a household verification to be resent to their
-/// data providers now, with the same query numbers.
+/// The choices of the reminder form that stand for several providers. Provider codes are in upper case.
+const LATE: &str = "late";
+const ALL: &str = "all";
+
+/// Returns the providers that owe an answer and that the hub can reach by call or file, each with whether it is late.
+fn remindable(console: &Console, statuses: &BTreeMap<String, ProviderStatus>) -> Vec<(ProviderConfig, bool)> {
+    let is_reachable = |provider: &ProviderConfig| {
+        console.hub.agreements.partner(&provider.partner).is_some_and(|partner| partner.query.is_some())
+    };
+    let owing = |provider: &ProviderConfig| {
+        let status =
+            statuses.get(provider.code()).filter(|status| status.waiting + status.expired > 0 && is_reachable(provider))?;
+        Some((provider.clone(), status.is_late()))
+    };
+    console.hub.books().providers.iter().filter_map(owing).collect()
+}
+
+/// Handles `POST /console/checks/{request}`: sends the unanswered queries to the chosen providers again.
 pub(crate) async fn remind(State(console): State<Arc<Console>>, Path(request): Path<String>, form: SubmittedForm) -> Response {
-    match send_reminders(&console, &form, &request).await {
-        Ok(()) => Redirect::to(&format!("/console/checks/{request}")).into_response(),
-        Err(fault) => view::fault(&form.viewer, &fault),
-    }
+    let result = send_reminders(&console, &form, &request).await;
+    view::after_action(&form.viewer, result.map(|message| (format!("/console/checks/{request}"), message)))
 }
 
-async fn send_reminders(console: &Console, form: &SubmittedForm, request: &str) -> Result<(), Fault> {
-    let failed = |error: Error| error.fault();
-    form.viewer.need(Permission::Decide)?;
-    load_visible(console, &form.viewer, request).await?;
-    let body = serde_json::json!({"decision": "reminded", "by": form.viewer.name,
-        "reason": telemetry::log::redact_numbers(form.fields.reason()?)});
+async fn send_reminders(
+    console: &Console,
+    SubmittedForm { viewer, fields }: &SubmittedForm,
+    request: &str,
+) -> Result<String, Fault> {
+    let (lang, store, failed) = (viewer.lang, &console.hub.store, |error: Error| error.fault());
+    viewer.need(Permission::Decide)?;
+    let reason = telemetry::log::redact_numbers(fields.reason()?);
+    load_visible(console, viewer, request).await?;
+    let mut chosen = remindable(console, &provider_statuses(store, request).await.map_err(failed)?);
+    let choice = fields.get("provider");
+    chosen.retain(|(provider, is_late)| choice == ALL || choice == LATE && *is_late || choice == provider.code());
+    let codes: Vec<&str> = chosen.iter().map(|(provider, _)| provider.code()).collect();
+    let _guard = console.ledger_lock.lock().await;
+    let mut tx = store.begin().await.map_err(failed)?;
+    let asked = outstanding::remind(&console.hub.books(), &mut tx, request, &codes, clock::millis()).await.map_err(failed)?;
+    if asked.is_empty() {
+        return Err(Fault::new(INVALID_CHOICE, "nobody can be reminded now")
+            .hint("they were asked minutes ago, or the authorisation has ended"));
+    }
     let entry = Entry {
         kind: Kind::Decided,
         event_id: request.to_owned(),
         system: "exchange".to_owned(),
         bookdate: clock::iso_date(clock::today()),
         dataset: "asset-query".to_owned(),
-        body,
+        body: serde_json::json!({"decision": "reminded", "by": viewer.name, "providers": asked, "reason": reason}),
     };
-    let _guard = console.ledger_lock.lock().await;
-    let mut tx = console.hub.store.begin().await.map_err(failed)?;
-    if outstanding::remind(&mut tx, request, clock::millis()).await.map_err(failed)? == 0 {
-        let message = "no answer is outstanding, or the authorisation has ended";
-        return Err(Fault::new(db::WRITE_CONFLICT, message).hint("reload the page"));
-    }
     chain::append_shared(&console.hub.keys.ledger, &mut tx, CHAIN, &[entry]).await.map_err(failed)?;
-    tx.commit().await.map_err(failed)
+    tx.commit().await.map_err(failed)?;
+    Ok(lang.pick(format!("已催办 {} 家单位。", asked.len()), format!("{} providers are reminded.", asked.len())))
 }
 
 #[cfg(test)]
@@ -218,8 +237,8 @@ mod tests {
         for (sql, shown) in [
             (query, ["waits", "waits"]),
             (mailbox_entry, ["not connected yet", "waits"]),
-            ("UPDATE verification_query SET state = 'EXPIRED'", ["not connected yet", "no answer"]),
-            (key, ["no answer", "no answer"]),
+            ("UPDATE verification_query SET state = 'EXPIRED'", ["not connected yet", "late"]),
+            (key, ["late", "late"]),
         ] {
             store.write(sql, &[]).await.unwrap();
             for (agreements, shown) in [&without, &with_token].into_iter().zip(shown) {
