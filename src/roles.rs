@@ -84,6 +84,15 @@ impl Role {
     }
 }
 
+/// The parts of the HTTP listeners that are kept across reloads.
+#[derive(Clone, Default)]
+struct Endpoints {
+    /// The TLS certificates in use, so that invalid new files do not stop the process.
+    certificates: Option<ActiveCertificates>,
+    /// The socket of `http.listen`, so that new connections wait during a reload instead of being refused.
+    socket: Option<Arc<std::net::TcpListener>>,
+}
+
 /// A hub with the running tasks of its role.
 pub struct RunningHub {
     pub hub: Arc<Hub>,
@@ -92,8 +101,7 @@ pub struct RunningHub {
     pub listen: Option<SocketAddr>,
     /// The address of the TLS listener, if there is one.
     pub tls_listen: Option<SocketAddr>,
-    /// The TLS certificates in use. They are kept across reloads, so that invalid new files do not stop the process.
-    certificates: Option<ActiveCertificates>,
+    endpoints: Endpoints,
     cancel: CancellationToken,
     tasks: JoinSet<()>,
     leases: Leases,
@@ -123,15 +131,10 @@ impl RunningHub {
     /// them.
     pub async fn start(hub: &Arc<Hub>, role: Role) -> Result<Self, Vec<Fault>> {
         let router_workers = if role.covers(Role::Router) { hub.router_workers() } else { 0 };
-        Self::start_on(hub, role, Arc::new(BulkRuntime::start(router_workers)), None).await
+        Self::start_on(hub, role, Arc::new(BulkRuntime::start(router_workers)), Endpoints::default()).await
     }
 
-    async fn start_on(
-        hub: &Arc<Hub>,
-        role: Role,
-        bulk: Arc<BulkRuntime>,
-        certificates: Option<ActiveCertificates>,
-    ) -> Result<Self, Vec<Fault>> {
+    async fn start_on(hub: &Arc<Hub>, role: Role, bulk: Arc<BulkRuntime>, endpoints: Endpoints) -> Result<Self, Vec<Fault>> {
         label::register_slugs(hub.slugs());
         record::initialize_counters(hub.adapters.iter().map(|spec| &spec.slug), &hub.agreements.subscriptions());
         if role.covers(Role::Adapters) {
@@ -145,7 +148,7 @@ impl RunningHub {
             role,
             listen: None,
             tls_listen: None,
-            certificates,
+            endpoints,
             cancel: CancellationToken::new(),
             tasks: JoinSet::new(),
             leases: leased::leases_for(hub, role),
@@ -244,10 +247,10 @@ impl RunningHub {
         let ((), declared) = tokio::join!(self.halt(), outage::declare(hub));
         declared?;
         let (previous, role, bulk) = (Arc::clone(&self.hub), self.role, Arc::clone(&self.bulk));
-        let (addresses, certificates) = ((self.listen, self.tls_listen), self.certificates.take());
+        let (addresses, endpoints) = ((self.listen, self.tls_listen), self.endpoints.clone());
         drop(self);
         let mut started =
-            Box::pin(Self::start_on(&with_listen_addresses(hub, addresses), role, Arc::clone(&bulk), certificates.clone())).await;
+            Box::pin(Self::start_on(&with_listen_addresses(hub, addresses), role, Arc::clone(&bulk), endpoints.clone())).await;
         if let Err(faults) = &started
             && !outage::is_database_outage(faults)
             && let Some(partners_only) = reload::with_partners_alone(&previous, hub).await
@@ -258,7 +261,7 @@ impl RunningHub {
                 &with_listen_addresses(&partners_only, addresses),
                 role,
                 Arc::clone(&bulk),
-                certificates.clone(),
+                endpoints.clone(),
             ))
             .await;
         }
@@ -272,7 +275,7 @@ impl RunningHub {
             Err(faults) if outage::is_database_outage(&faults) => Err(faults),
             Err(faults) => {
                 tracing::error!(error = %Faults(faults), "the changed adapters and partners failed to start, keeping the previous configuration");
-                Box::pin(Self::start_on(&with_listen_addresses(&previous, addresses), role, bulk, certificates)).await
+                Box::pin(Self::start_on(&with_listen_addresses(&previous, addresses), role, bulk, endpoints)).await
             }
         }
     }
@@ -280,6 +283,7 @@ impl RunningHub {
     /// Shuts down gracefully: tasks finish their batch, then the bus and database are closed.
     pub async fn stop(mut self) {
         let began = Instant::now();
+        self.endpoints.socket = None;
         self.halt().await;
         close(&self.hub, self.role, began + SHUTDOWN_TIMEOUT).await;
     }
@@ -416,6 +420,24 @@ mod tests {
         let closing = close(&hub, Role::Deliver, Instant::now() + Duration::from_millis(200));
         assert!(tokio::time::timeout(Duration::from_secs(60), closing).await.is_ok());
         opened.bus.close().await;
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_request_sent_while_the_roles_restart_is_answered() {
+        use tokio::io::{AsyncReadExt, AsyncWriteExt};
+        let dir = tempfile::tempdir().unwrap();
+        let hub = Hub::open(empty_config(dir.path()), None).await.unwrap();
+        let mut running = RunningHub::start(&hub, Role::Api).await.unwrap();
+        let address = running.listen.unwrap();
+        running.halt().await;
+        let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+        stream.write_all(b"GET /console/login HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await.unwrap();
+        let running = Box::pin(running.reload(&hub)).await.unwrap();
+        let mut response = String::new();
+        stream.read_to_string(&mut response).await.unwrap();
+        assert!(response.starts_with("HTTP/1.1 200"), "{response}");
+        running.stop().await;
+        assert!(tokio::net::TcpStream::connect(address).await.is_err());
     }
 
     /// The database and the bus start tasks on that runtime, which must survive a reload.

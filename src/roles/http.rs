@@ -71,8 +71,8 @@ impl RunningHub {
         if files.listen.is_empty() {
             return Ok(());
         }
-        let listener = TlsListener::open_after(self.certificates.as_ref(), files, &self.cancel).await?;
-        self.certificates = Some(listener.in_use());
+        let listener = TlsListener::open_after(self.endpoints.certificates.as_ref(), files, &self.cancel).await?;
+        self.endpoints.certificates = Some(listener.in_use());
         self.tls_listen = Some(listener.address());
         let app = app.layer(Extension(ListenAddress(listener.address())));
         self.tasks.spawn(server::listen::serve(listener, app, self.cancel.clone()));
@@ -80,7 +80,12 @@ impl RunningHub {
     }
 
     async fn listen(&mut self, app: axum::Router) -> std::io::Result<()> {
-        let listener = tokio::net::TcpListener::bind(&self.hub.config.http.listen).await?;
+        let socket = match self.endpoints.socket.take() {
+            Some(socket) => socket,
+            None => Arc::new(tokio::net::TcpListener::bind(&self.hub.config.http.listen).await?.into_std()?),
+        };
+        let listener = tokio::net::TcpListener::from_std(socket.try_clone()?)?;
+        self.endpoints.socket = Some(socket);
         let address = listener.local_addr()?;
         self.listen = Some(address);
         let app = app.layer(Extension(ListenAddress(address)));
