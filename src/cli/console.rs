@@ -1,6 +1,10 @@
 //! `civilhub console user add|list|reset|disable|enable|assign|bind`
 
-use std::{io::Read, path::PathBuf, process::ExitCode};
+use std::{
+    io::{IsTerminal, Read},
+    path::PathBuf,
+    process::ExitCode,
+};
 
 use serde_json::json;
 
@@ -28,14 +32,20 @@ enum Command {
 
 #[derive(clap::Subcommand)]
 enum User {
-    /// Create an account. Reads the password from standard input or a file, and prints the second-factor secret once.
+    /// Create an account. Asks for the password, or reads it from a pipe or file, and prints the second-factor secret once.
     Add {
         name: String,
         #[arg(long, value_enum)]
         role: Role,
         /// Limit the account to this division and its subdivisions: 4, 6, 9 or 12 digits, or 220000 for the whole province.
-        #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
-        division: String,
+        #[arg(long, required_unless_present = "partner", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        division: Option<String>,
+        /// With `--role partner`: the partner whose portal the account opens.
+        #[arg(long, conflicts_with = "division", required_if_eq("role", "partner"))]
+        partner: Option<String>,
+        /// The officer's real name, which pages show instead of the login name.
+        #[arg(long)]
+        display_name: Option<String>,
         #[command(flatten)]
         secret: Secret,
     },
@@ -72,7 +82,7 @@ enum User {
 
 #[derive(clap::Args)]
 struct Secret {
-    /// File whose first line is the password. Default: standard input.
+    /// File whose first line is the password. Default: a prompt on a terminal, otherwise standard input.
     #[arg(long)]
     password_file: Option<PathBuf>,
     #[command(flatten)]
@@ -81,6 +91,9 @@ struct Secret {
 
 impl Secret {
     fn read(&self) -> Result<String, Fault> {
+        if self.password_file.is_none() && std::io::stdin().is_terminal() {
+            return prompt_for_password();
+        }
         let mut text = String::new();
         let read = match &self.password_file {
             Some(path) => files::text_file::read(path).map(|read| text = read),
@@ -92,16 +105,42 @@ impl Secret {
     }
 }
 
+/// Asks for a new password twice, without echoing it.
+fn prompt_for_password() -> Result<String, Fault> {
+    let ask = |prompt| {
+        rpassword::prompt_password(prompt)
+            .map_err(|error| Fault::new(BAD_ACCOUNT, format!("the password cannot be read: {error}")))
+    };
+    let password = ask("New password: ")?;
+    if password == ask("Repeat the password: ")? {
+        Ok(password)
+    } else {
+        Err(Fault::new(BAD_ACCOUNT, "the two passwords differ"))
+    }
+}
+
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
     let Command::User(command) = args.command;
     let (config, store) = global.store().await?;
     store.migrate().await.map_err(|error| error.fault())?;
     let by = super::control::user();
     match command {
-        User::Add { name, role, division, secret } => {
+        User::Add { name, role, division, partner, display_name, secret } => {
+            account::check_display_name(display_name.as_deref().unwrap_or_default())?;
+            if let Some(partner) = &partner {
+                check_partner(&config, role, partner)?;
+            }
             let (keys, password) = (crate::cli::load_checked_keys(&config, &store).await?, secret.read()?);
-            let new = NewAccount { name: &name, role, division: &division, password: &password };
-            print_second_factor(&name, &account::add(&store, &keys, &new, &by).await?, secret.format)?;
+            let second_factor = if let Some(partner) = &partner {
+                account::add_for_partner(&store, &keys, &name, partner, &password, &by).await?
+            } else {
+                let new = NewAccount { name: &name, role, division: &division.unwrap_or_default(), password: &password };
+                account::add(&store, &keys, &new, &by).await?
+            };
+            print_second_factor(&name, &second_factor, secret.format)?;
+            if let Some(display_name) = display_name {
+                account::rename(&store, &keys, &name, &display_name, &by).await?;
+            }
         }
         User::Reset { name, secret } => {
             let (keys, password) = (crate::cli::load_checked_keys(&config, &store).await?, secret.read()?);
@@ -130,13 +169,32 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the second-factor secret, both as text and as an `otpauth` URL for authenticator apps.
+/// Fails unless `role` is the portal's role and `partner` has a partner file.
+fn check_partner(config: &settings::Config, role: Role, partner: &str) -> anyhow::Result<()> {
+    if role != Role::Partner {
+        return Err(Fault::new(BAD_ACCOUNT, "`--partner` needs `--role partner`").into());
+    }
+    let (keys, secrets) = (settings::keys::Keys::dry_run(), runtime::SecretsPolicy::Optional);
+    let definitions =
+        runtime::HubDefinitions::load_with(config, &keys, secrets, adapter::spec::CompileMode::Lazy).map_err(errors::Faults)?;
+    match definitions.agreements.partner(partner) {
+        Some(_) => Ok(()),
+        None => Err(super::partner::no_such_partner(partner, &definitions.agreements).into()),
+    }
+}
+
+/// Prints the second-factor secret as text and as an `otpauth` URL. A terminal also gets a QR code for authenticator apps.
 fn print_second_factor(name: &str, secret: &str, format: output::Format) -> anyhow::Result<()> {
     let address = account::authenticator(name, secret);
     if format.is_json() {
         return output::json(&json!({ "name": name, "secret": secret, "otpauth": address }));
     }
     output::say!("`{name}` can log in. Second factor for an authenticator app:\n{secret}\n{address}");
+    if std::io::stdout().is_terminal()
+        && let Some(code) = account::terminal_qr_code(&address)
+    {
+        output::say!("{code}");
+    }
     Ok(())
 }
 

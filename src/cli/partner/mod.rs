@@ -173,7 +173,7 @@ fn keys_if_any(config: &Config) -> anyhow::Result<Keys> {
     Ok(if file.is_file() { Keys::load(&file)? } else { Keys::dry_run() })
 }
 
-fn no_such_partner(name: &str, agreements: &Agreements) -> Fault {
+pub(super) fn no_such_partner(name: &str, agreements: &Agreements) -> Fault {
     let known: Vec<&str> = agreements.partners().iter().map(|partner| partner.slug.as_str()).collect();
     let fault = Fault::new(NO_SUCH_PARTNER, format!("there is no partner `{name}`"));
     match errors::nearest(name, &known) {
