@@ -1,6 +1,7 @@
 //! `civilhub demo`: runs the hub with a simulated province and stub systems in one process.
 
 mod summary;
+mod welcome;
 
 use std::{
     fs::{File, TryLockError},
@@ -15,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Global, output, serve, trial};
 use crate::{
-    demo::{bank, province, sources},
+    demo::{activity, bank, province, sources},
     roles::{Role, RunningHub},
 };
 use bus::STORAGE;
@@ -29,6 +30,9 @@ use summary::summary;
 /// The demo could not write the simulated data or start its stub systems.
 const DEMO: Code = Code::new(1007);
 
+/// The number of deliveries that the stub bank rejects in a live demo.
+const REJECTED_DELIVERIES: usize = 2;
+
 #[derive(clap::Args)]
 pub(super) struct Args {
     /// Number of persons in the simulated province.
@@ -37,9 +41,19 @@ pub(super) struct Args {
     /// Random seed. The same seed generates the same province.
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Exit when everything is delivered, instead of waiting for Ctrl-C. Exit code 0, or 1 if reconciliation finds a gap.
+    /// Print a full report when everything is delivered, and exit. Exit code 0, or 1 if reconciliation finds a gap.
     #[arg(long)]
     once: bool,
+    /// Print the full report and keep running, without simulating further records, verifications and settlements.
+    #[arg(long, conflicts_with = "once")]
+    idle: bool,
+}
+
+impl Args {
+    /// Returns whether the demo keeps simulating work for a visitor of the console.
+    fn is_live(&self) -> bool {
+        !self.once && !self.idle
+    }
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
@@ -55,7 +69,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let dir = config.hub.data.join("province");
     write_province(&dir, &args).await?;
     let cancel = CancellationToken::new();
-    start_stubs(&mut config, &dir, &cancel).await?;
+    start_stubs(&mut config, &dir, if args.is_live() { REJECTED_DELIVERIES } else { 0 }, &cancel).await?;
+    if args.is_live() {
+        activity::start_banks(&mut config).await.map_err(|error| failed(&error))?;
+    }
     if args.once && std::env::var_os("CIVILHUB__HTTP__LISTEN").is_none() {
         // Use a free port, so that a `--once` run does not conflict with a running demo.
         config.http.listen = "127.0.0.1:0".to_owned();
@@ -65,18 +82,19 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     let running = RunningHub::start(&hub, Role::All).await.map_err(Faults)?;
     let started = Instant::now();
     push_and_drain(&running, &dir).await?;
-    summary(&running, started.elapsed(), &dir).await?;
+    if args.is_live() {
+        Box::pin(activity::seed(&hub)).await?;
+        welcome::print_totals(&hub, started.elapsed()).await?;
+    } else {
+        summary(&running, started.elapsed(), &dir).await?;
+    }
     output::say!("\nLog file: {}", log.display());
     if !args.once {
-        if let Some(listen) = running.listen {
-            output::say!("\nThe hub keeps running, and http://{listen} shows its status. Press Ctrl-C to stop it.");
-            let data = output::shell_quote(&running.hub.config.hub.data);
-            output::say!(
-                "The console is at http://{listen}/console. First create an account with `civilhub console user add <name> \
-                 --role administrator --division 220000 --data {data}`."
-            );
+        welcome::print_links(&running);
+        tokio::select! {
+            () = serve::stop_signal() => {}
+            never = simulate_activity(&running), if args.is_live() => match never {},
         }
-        serve::stop_signal().await;
     }
     // Check the reconciliation. Empty queues do not prove delivery, because a damaged bus is also empty.
     let lines = if args.once { ledger::books::confirmed_books(&hub.store, None).await } else { Ok(Vec::new()) };
@@ -105,6 +123,18 @@ fn lock(data: &Path) -> Result<File, Fault> {
     }
 }
 
+/// Simulates further work until the future is dropped. An error ends the simulation, but not the hub.
+async fn simulate_activity(running: &RunningHub) -> std::convert::Infallible {
+    if let Err(error) = Box::pin(activity::run(&running.hub, &base_url(running))).await {
+        eprintln!("warning: the simulation has stopped: {error}");
+    }
+    std::future::pending().await
+}
+
+fn base_url(running: &RunningHub) -> String {
+    running.listen.map(|listen| format!("http://{listen}")).unwrap_or_default()
+}
+
 fn failed(error: &dyn std::fmt::Display) -> Fault {
     Fault::new(DEMO, error.to_string()).hint("pass an empty folder with --data")
 }
@@ -120,8 +150,8 @@ async fn write_province(dir: &Path, args: &Args) -> anyhow::Result<()> {
 }
 
 /// Starts the stub systems and the stub bank, and adds their URLs and secrets to the configuration.
-async fn start_stubs(config: &mut Config, dir: &Path, cancel: &CancellationToken) -> anyhow::Result<()> {
-    let bank = bank::start(&config.hub.data.join("bank"), cancel.clone()).await.map_err(|error| failed(&error))?;
+async fn start_stubs(config: &mut Config, dir: &Path, rejections: usize, cancel: &CancellationToken) -> anyhow::Result<()> {
+    let bank = bank::start(&config.hub.data.join("bank"), rejections, cancel.clone()).await.map_err(|error| failed(&error))?;
     let (mocks, mut values) = sources::start(dir).await.map_err(|error| Faults(error.faults()))?;
     values.push(("BANK_JLBANK_SECRET".to_owned(), bank::SECRET.to_owned()));
     values.push(("INTERNET_PLUS_TOKEN".to_owned(), "demo-mailbox-token-of-internet-plus".to_owned()));
@@ -140,7 +170,7 @@ async fn start_stubs(config: &mut Config, dir: &Path, cancel: &CancellationToken
 /// Sends the simulated data of the source systems that push over HTTP to the running hub, and shows progress until all records
 /// have been processed.
 async fn push_and_drain(running: &RunningHub, dir: &Path) -> anyhow::Result<()> {
-    let base = running.listen.map(|listen| format!("http://{listen}")).unwrap_or_default();
+    let base = base_url(running);
     let push = sources::push(dir, &base, &running.hub.adapters);
     let watch = show_flow(running);
     tokio::pin!(push, watch);

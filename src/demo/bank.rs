@@ -51,7 +51,8 @@ fn for_the_demo(file: &str, stub: Option<SocketAddr>) -> String {
         return file.to_owned();
     }
     let line = |line: &str| match (line.split('=').next().map(str::trim), stub) {
-        (Some("url"), Some(stub)) => Some(format!("url = \"http://{stub}/receive\"")),
+        // A URL from a variable belongs to the asset queries, which another simulator answers.
+        (Some("url"), Some(stub)) if !line.contains("_QUERY_URL") => Some(format!("url = \"http://{stub}/receive\"")),
         (Some("allow"), Some(_)) => Some("allow = [\"127.0.0.0/8\"]".to_owned()),
         (Some("rate_per_second" | "capacity"), _) => None,
         _ if is_mailbox(line) => Some(UNLIMITED_MAILBOX.to_owned()),
@@ -63,10 +64,13 @@ fn for_the_demo(file: &str, stub: Option<SocketAddr>) -> String {
 struct Bank {
     seen: HashSet<String>,
     file: std::fs::File,
+    /// The number of new deliveries that are still to be rejected.
+    rejections: usize,
 }
 
-/// Starts the stub bank on a free loopback port. It appends one line per delivery id to `<dir>/received.ndjson`.
-pub async fn start(dir: &Path, cancel: CancellationToken) -> std::io::Result<SocketAddr> {
+/// Starts the stub bank on a free loopback port. It appends one line per delivery id to `<dir>/received.ndjson`. It
+/// answers the first `rejections` requests with 422, which leaves dead letters to replay.
+pub async fn start(dir: &Path, rejections: usize, cancel: CancellationToken) -> std::io::Result<SocketAddr> {
     std::fs::create_dir_all(dir)?;
     let path = dir.join("received.ndjson");
     let before = std::fs::read_to_string(&path).unwrap_or_default();
@@ -75,7 +79,7 @@ pub async fn start(dir: &Path, cancel: CancellationToken) -> std::io::Result<Soc
         .filter_map(|line| serde_json::from_str::<serde_json::Value>(line).ok()?["deliveryid"].as_str().map(str::to_owned))
         .collect();
     let file = std::fs::OpenOptions::new().create(true).append(true).open(path)?;
-    let app = Router::new().route("/receive", post(receive)).with_state(Arc::new(Mutex::new(Bank { seen, file })));
+    let app = Router::new().route("/receive", post(receive)).with_state(Arc::new(Mutex::new(Bank { seen, file, rejections })));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;
     tokio::spawn(async move {
@@ -87,6 +91,10 @@ pub async fn start(dir: &Path, cancel: CancellationToken) -> std::io::Result<Soc
 async fn receive(State(bank): State<Arc<Mutex<Bank>>>, headers: HeaderMap, body: Bytes) -> StatusCode {
     let Some(id) = headers.get("webhook-id").and_then(|id| id.to_str().ok()) else { return StatusCode::BAD_REQUEST };
     let mut bank = bank.lock().unwrap_or_else(PoisonError::into_inner);
+    if bank.rejections > 0 {
+        bank.rejections -= 1;
+        return StatusCode::UNPROCESSABLE_ENTITY;
+    }
     if bank.seen.insert(id.to_owned()) {
         let line = [body.as_ref(), b"\n"].concat();
         if bank.file.write_all(&line).is_err() {

@@ -11,7 +11,9 @@ use simulate::{
         push::{self, WEBHOOKS},
         soap::{self, SERVICES},
     },
-    systems::{disability_subsidy, econ_verify, marriage, relief_donation, rural_dibao, social_org, temp_aid, urban_dibao},
+    systems::{
+        disability_subsidy, econ_verify, hotline, marriage, relief_donation, rural_dibao, social_org, temp_aid, urban_dibao,
+    },
 };
 
 /// The secret shared by the demo's webhook senders and the hub, which both run in this process.
@@ -66,6 +68,12 @@ pub async fn push(dir: &Path, base: &str, adapters: &[Arc<AdapterSpec>]) -> Resu
         }
     }
     Ok(())
+}
+
+/// Posts only the hotline's webhook bodies in `dir`, like [`push`].
+pub async fn push_hotline(dir: &Path, base: &str, adapters: &[Arc<AdapterSpec>]) -> Result<(), Error> {
+    let hotline: Vec<_> = adapters.iter().filter(|adapter| adapter.slug.as_str() == hotline::SLUG).cloned().collect();
+    push(dir, base, &hotline).await
 }
 
 /// Builds a variable name from a system's slug and a suffix: `assist-hall` and `URL` give `ASSIST_HALL_URL`.

@@ -50,14 +50,14 @@ function folderBytes(path: string): number {
   return sum(entries.filter((entry) => entry.isFile()).map((entry) => entry.size));
 }
 
-async function measure(program: string): Promise<Result> {
+async function measure(program: string, options: string[]): Promise<Result> {
   await using run = await Run.create(program);
   const lake = join(run.folder, "data", "lake");
   cpSync(province, join(run.folder, "data", "province"), { recursive: true });
 
   // Only the demo serves all simulated systems. It prints its first table when every record is delivered, and keeps running.
   const start = run.sample();
-  const hub = run.start(["demo", ...provinceOptions]);
+  const hub = run.start(["demo", ...provinceOptions, ...options]);
   await run.until("all records are delivered", () => hub.output().includes("┌"));
   const delivered = between(start, run.sample());
   const used = between(start, await run.supervised());
@@ -100,7 +100,11 @@ async function measure(program: string): Promise<Result> {
 
 const current = binary(process.env.CIVILHUB_BIN ?? "");
 const old = process.env.CIVILHUB_OLD ? [{ name: "old", program: binary(process.env.CIVILHUB_OLD) }] : [];
-const sides = [...old, { name: "new", program: current }].map(({ name, program }) => ({ name, run: () => measure(program) }));
+// The released demo is always idle, and has no option for it.
+const sides = [...old, { name: "new", program: current }].map(({ name, program }) => ({
+  name,
+  run: () => measure(program, name === "new" ? ["--idle"] : []),
+}));
 
 // Every run reads a copy of the same exports. The stamp file keeps the demo from writing them again on the clock.
 await execute(current, ["simulate", ...provinceOptions, "--out", province], { cwd: folder });
