@@ -17,6 +17,7 @@ import tempfile
 import time
 from collections.abc import Callable
 from datetime import date, timedelta
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -46,7 +47,7 @@ class Hub:
         self.secrets = {}
         # The last export of the ledger: enough for who only needs some record of the demo.
         self.exported = []
-        self.process = None
+        self.process = self.api = None
         self.address = None
 
     def start(self):
@@ -67,7 +68,7 @@ class Hub:
                 stdout=log, stderr=subprocess.STDOUT, env=environment,
             )
         self.deadline = time.time() + 1200
-        self.address = self.listening()
+        self.address = self.listening(self.process)
         return self
 
     def stricter_schemas(self):
@@ -80,23 +81,23 @@ class Hub:
         file.write_text(json.dumps(schema, ensure_ascii=False))
         return folder
 
-    def listening(self):
+    def listening(self, process):
         """Where the hub listens: known from the sockets of the process before the demo says so at its end."""
         until = time.time() + 180
         while time.time() < until:
-            assert self.process.poll() is None, self.tail()
-            for port in ports_of(self.process.pid):
+            assert process.poll() is None, self.tail()
+            for port in ports_of(process.pid):
                 if answers(port):
                     return f"http://127.0.0.1:{port}"
             time.sleep(0.1)
         raise AssertionError("the hub does not listen: " + self.tail())
 
     def tail(self):
-        return self.log.read_text(errors="replace")[-3000:]
+        return "".join(log.read_text(errors="replace")[-3000:] for log in self.log.parent.glob("*log"))
 
     def settled(self):
         """Waits until everything is delivered. All cases share one deadline, so that a stuck demo fails the suite once."""
-        while "The hub keeps running" not in self.log.read_text(errors="replace"):
+        while "/login/demo" not in self.log.read_text(errors="replace"):
             assert self.process.poll() is None and time.time() < self.deadline, self.tail()
             time.sleep(0.2)
 
@@ -110,9 +111,22 @@ class Hub:
     def json(self, *arguments, stdin=None):
         return json.loads(self.run(*arguments, "-o", "json", stdin=stdin))
 
-    def account(self, name, role, division=""):
+    def link(self) -> str:
+        """The link into the console that the demo prints."""
+        return re.search(r"http://\S+/login/demo\S+", self.log.read_text())[0]
+
+    def add_api_process(self) -> None:
+        """Sends the browser to a second process, which shares only the database and the broker with the demo."""
+        self.settled()
+        environment = dict(os.environ, CIVILHUB__HTTP__LISTEN="127.0.0.1:0", CIVILHUB__CONSOLE__SEPARATE_DUTIES="false",
+                           CIVILHUB__PATHS__PARTNERS=str(self.data / "partners"))
+        with open(self.log.with_name("api.log"), "wb") as log:
+            self.api = subprocess.Popen([PROGRAM, "serve", "api", "--data", str(self.data)], stdout=log, stderr=log, env=environment)
+        self.address = self.listening(self.api)
+
+    def account(self, name, role, division="", partner=""):
         words = ["console", "user", "add", name, "--role", role]
-        words += ["--division", division or "220000"]
+        words += ["--partner", partner] if partner else ["--division", division or "220000"]
         self.secrets[name] = self.json(*words, stdin=PASSWORD + "\n")["secret"]
 
     def ledger(self):
@@ -137,6 +151,12 @@ class Hub:
                           " '2017-01-01', 'assistance-payment', 'CH-4103', '[]', '', i, '', i, '220104001000' FROM n")
             store.execute(f"INSERT INTO handed_over VALUES ('fund-payment', '2017-01-01', {rows}, 0)"
                           f" ON CONFLICT (system, bookdate) DO UPDATE SET records = records + {rows}")
+            # Spread receipts, settlements at 200 hospitals and service requests over the last year.
+            key, days = "printf('g%031x', i)", "(i % 365)"
+            copy_row(store, "receipt", rows, "subscription = 'bank-jlbank'", delivery_id=key, at=f"t.at - {days} * 86400000")
+            copy_row(store, "settlement", rows, "status = 'RECONCILED'", settle_no=key, idem_key=key, visit_no=key, told="'RECONCILED/QS'",
+                     clearing_no="'QS'", institution="printf('220102H%05d', i / 365 % 200)", settled_on=f"date('now', '+8 hours', -{days} || ' days')")
+            copy_row(store, "service_matter", rows // 10, "ended_at > 0", id=key, person=key, claim="''")
 
     def age(self, days: int, systems: int) -> None:
         """Gives the books so many balanced days before today."""
@@ -151,13 +171,7 @@ class Hub:
         """So many persons, alerts and rows of the audit log: each is a copy of one that is there, under a name of its own."""
         with sqlite3.connect(self.data / "hub.db", timeout=60) as store:
             store.execute("PRAGMA synchronous = OFF")
-
-            def copy(table, rows, where, **own):
-                columns = [row[1] for row in store.execute(f"PRAGMA table_info({table})")]
-                given = ", ".join(own.get(column, f"t.{column}") for column in columns)
-                store.execute(f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) INSERT INTO {table}"
-                              f" ({', '.join(columns)}) SELECT {given} FROM n, (SELECT * FROM {table} WHERE {where} LIMIT 1) t")
-
+            copy = partial(copy_row, store)
             key, most = f"printf('{name}%027x', i)", store.execute("SELECT MAX(seq) FROM person").fetchone()[0]
             copy("alert", alerts, "state = 'open'", id=key, person_key=key, object_id=key, event_id=key, at="t.at - i * 250000", amount="i * 100")
             if not persons:
@@ -201,7 +215,8 @@ class Hub:
     def verification(self):
         """A household asks to be looked through by the banks."""
         today = date.today()
-        member = {"name": "王建国", "id_type": "01", "id_number": "220171197001010053"}
+        # The simulated banks never answer about this person.
+        member = {"name": "郑迟", "id_type": "01", "id_number": "220171197001019082"}
         signed = {"no": "SQ-BROWSER", "division": "220102003001", "signed_at": str(today), "valid_to": str(today + timedelta(180)),
                   "scope": ["DEPOSIT", "WEALTH"], "image_sha256": "ab" * 32, "members": [{**member, "signed": True}]}
         request = {"request_no": "HD-BROWSER", "authorisation": signed, "purpose": "UD-NEW", "division": "220102000000", "operator": "clerk 1",
@@ -209,6 +224,11 @@ class Hub:
         file = Path(self.folder.name) / "household.json"
         file.write_text(json.dumps(request, ensure_ascii=False))
         self.run("verify", "request", "--input", str(file))
+
+    def age_queries(self, request: str) -> None:
+        """Makes a request's queries an hour old, because a reminder skips those that were just sent."""
+        with sqlite3.connect(self.data / "hub.db", timeout=60) as store:
+            store.execute("UPDATE verification_query SET sent_at = sent_at - 3600000 WHERE request_no = ?", (request,))
 
     def cremation(self, day: int, serial: str, number: str, name: str = "孙玉兰") -> None:
         """The crematory's sample, with this serial, identity number and name in its first row, until the hub has read it."""
@@ -273,22 +293,30 @@ class Hub:
                               " fix_sequence, answered_at, answered_by, closed_at) VALUES (?1, 'office', 'funeral', 'funeral-record', '', '', ?1,"
                               " ?2, '/name', 'sent', '', '{}', '', '', 1, ?4, 0, '', '', '', '', 0, 0, '', 0)", rows[-1_001:])
 
-    def many(self):
+    def many(self, count=150, prefix="a"):
         """More letters of one kind than one person may send on their way."""
         with sqlite3.connect(self.data / "hub.db", timeout=60) as store:
-            store.execute("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 150) INSERT INTO dead (id, state, stage,"
+            store.execute("WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?1) INSERT INTO dead (id, state, stage,"
                           " subscription, partition_key, event_id, occurrence, system, bookdate, dataset, code, faults, body, at, note, place,"
-                          " division) SELECT printf('a%031x', i), 'rejected', 'route', '', 'many' || i, printf('b%031x', i), printf('c%031x', i),"
-                          " 'funeral', '2017-01-01', 'death', 'CH-9999', '[]', '', i, '', i, '' FROM n")
+                          " division) SELECT printf('%s%031x', ?2, i), 'rejected', 'route', '', 'many' || ?2 || i, printf('b%s%030x', ?2, i), printf('c%s%030x', ?2, i),"
+                          " 'funeral', '2017-01-01', 'death', 'CH-9999', '[]', '', ?3 + i, '', i, '' FROM n", (count, prefix, int(time.time() * 1000) - count))
 
     def stop(self):
-        if self.process and self.process.poll() is None:
-            self.process.send_signal(signal.SIGTERM)
+        for process in filter(None, (self.api, self.process)):
+            process.send_signal(signal.SIGTERM)
             try:
-                self.process.wait(40)
+                process.wait(40)
             except subprocess.TimeoutExpired:
-                self.process.kill()
+                process.kill()
         self.folder.cleanup()
+
+
+def copy_row(store: sqlite3.Connection, table: str, rows: int, where: str, **own: str) -> None:
+    """Inserts copies of one row. `own` gives SQL for the columns that differ, in which `i` is the number of the copy."""
+    columns = [row[1] for row in store.execute(f"PRAGMA table_info({table})")]
+    given = ", ".join(own.get(column, f"t.{column}") for column in columns)
+    store.execute(f"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {rows}) INSERT INTO {table}"
+                  f" ({', '.join(columns)}) SELECT {given} FROM n, (SELECT * FROM {table} WHERE {where} LIMIT 1) t")
 
 
 def ports_of(pid):

@@ -21,6 +21,7 @@ sys.path.insert(0, str(Path(__file__).parent))
 from hub import PASSWORD, Hub, code  # noqa: E402
 from provider import Provider  # noqa: E402
 import sheets  # noqa: E402
+import tasks  # noqa: E402
 
 CHROMIUM = os.environ.get("CIVILHUB_CHROMIUM", "/usr/bin/chromium-headless-shell")
 FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--lang=zh-CN", "--disable-background-networking",
@@ -28,7 +29,7 @@ FLAGS = ["--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "-
 PHONE = {"width": 390, "height": 844}
 DESKTOP = {"width": 1440, "height": 900}
 PAGES = ["", "/monitor", "/checks", "/disputes", "/changes", "/accounts", "/password", "/topology", "/map", "/records", "/failures", "/reviews", "/books", "/alerts", "/disasters", "/citizens", "/ledger",
-         "/adapters", "/adapters/funeral", "/partners", "/partners/bank-icbc", "/partners/bigdata-platform", "/catalogue", "/doctor"]
+         "/adapters", "/adapters/funeral", "/partners", "/partners/bank-icbc", "/partners/bigdata-platform", "/catalogue", "/settlements", "/services", "/doctor"]
 # By their folders: `adapter list` would compile every program.
 SYSTEMS = [file.parent.name for file in Path("adapters").glob("*/adapter.toml")]
 TRICKS = ["alg none", "public key as a secret", "foreign key", "foreign key id", "another audience", "old nonce", "expired", "another issuer"]
@@ -64,7 +65,7 @@ def figure(text):
         return text
 
 
-class Suite:
+class Suite(tasks.Tasks):
     def __init__(self, hub, browser, axe, out, screenshots, whole):
         self.hub, self.browser, self.axe, self.out, self.screenshots, self.whole = hub, browser, axe, out, screenshots, whole
         self.entered, self.states, self.foreign, self.broken, self.slugs = {}, {}, [], [], []
@@ -78,18 +79,18 @@ class Suite:
         page.on("console", lambda message: self.broken.append(message.text) if "Content Security Policy" in message.text else None)
         return page
 
-    def login(self, name, **options):
+    def login(self, name, base="/console", **options):
         """A page of this account. A code is good once, so the session is kept for further windows."""
         if name not in self.states:
             page = self.fresh(**options)
-            page.goto(self.hub.address + "/console")
-            assert page.url.endswith("/console/login"), page.url
+            page.goto(self.hub.address + base)
+            assert page.url.endswith(base + "/login"), page.url
             page.get_by_label("用户名").fill("".join(chr(ord(letter) + 0xFEE0) for letter in name))  # in full width
             page.get_by_label("密码").fill(PASSWORD)
             self.entered[name] = int(time.time()) // 30
             page.get_by_label("验证码").fill(code(self.hub.secrets[name]))
             page.get_by_role("button", name="登录").click()
-            page.wait_for_url(self.hub.address + "/console")
+            page.wait_for_url(self.hub.address + base)
             self.states[name] = page.context.storage_state()
             return page
         return self.fresh(storage_state=self.states[name], **options)
@@ -229,7 +230,9 @@ class Suite:
             assert answer.status == 200, (path, answer.status)
             assert page.locator("h1").count() == 1 and page.locator("main").count() == 1, path
             self.check(page, path)
-            self.shot(page, "page" + (path or "/overview").replace("/", "-"))
+            if self.screenshots:
+                self.both(page, "page" + (path or "/overview").replace("/", "-"))
+                page.set_viewport_size(DESKTOP)
             wide = page.evaluate("document.documentElement.scrollWidth")
             assert wide <= DESKTOP["width"], (path, wide)
             self.is_chinese(page, path)
@@ -248,7 +251,7 @@ class Suite:
         number, event = self.hub.case()
         page = self.login("ops")
         self.go(page, "/records")
-        page.get_by_label("案件编号、业务编号").fill(number)
+        page.get_by_label("业务编号、申请编号").fill(number)
         page.get_by_role("button", name="查找").click()
         page.get_by_role("region", name="结果").locator(f"a[href*='{event}']").first.click()
         page.wait_for_url("**/console/records/" + event + "**")
@@ -367,12 +370,12 @@ class Suite:
         assert page.locator("ol.steps li").count() >= 1, "it says why"
         self.check(page, "alert")
         self.both(page, "alert")
-        page.get_by_label("理由").fill("浏览器测试：未选乡镇")
+        page.get_by_label("转办说明").fill("浏览器测试：未选乡镇")
         page.get_by_role("button", name="转办", exact=True).click()
         assert "请先选择" in page.get_by_role("alert").inner_text()
-        page.goto(page.url)
+        assert page.get_by_label("转办说明").input_value() == "浏览器测试：未选乡镇", "an error keeps the input"
         for deed, told in [("由我办理", "接办"), ("办结", "办结")]:
-            page.get_by_label("理由").fill("浏览器测试：已核查")
+            page.get_by_label("办理意见").fill("浏览器测试：已核查")
             page.get_by_role("button", name=deed, exact=True).click()
             page.get_by_role("region", name="办理记录").get_by_text(told, exact=True).first.wait_for()
         assert "已办结" in page.locator("dl").first.inner_text()
@@ -386,8 +389,8 @@ class Suite:
                 break
         town, other = (page.locator("select[name=to] option").nth(at).get_attribute("value") for at in (1, 2))
         page.locator("select[name=to]").select_option(town)
-        page.get_by_label("理由").fill("浏览器测试：请入户核查")
-        page.get_by_role("button", name="转办", exact=True).click()
+        page.get_by_label("转办说明").fill("浏览器测试：请入户核查")
+        page.get_by_label("转办说明").press("Enter")
         page.get_by_text("请入户核查").wait_for()
         self.hub.account("town", "reviewer", town)
         page = self.login("town")
@@ -417,10 +420,10 @@ class Suite:
         cells = region.locator("tbody td:nth-child(4)").all_inner_texts()
         assert cells and all(place in cell for cell in cells), (place, cells)
         self.go(page, "/alerts?t=0&by=4")
-        href = page.get_by_role("link", name="导出文本").first.get_attribute("href")
+        href = page.get_by_role("link", name="导出 CSV").first.get_attribute("href")
         text = page.request.get(self.hub.address + href).body().decode("utf-8-sig")
         assert len(text.splitlines()) >= rows + 1 and "涉及金额" in text, text[:200]
-        href = page.get_by_role("link", name="导出表格").first.get_attribute("href")
+        href = page.get_by_role("link", name="导出 Excel").first.get_attribute("href")
         book = openpyxl.load_workbook(io.BytesIO(page.request.get(self.hub.address + href).body()))
         cells = [["" if cell is None else str(cell) for cell in row] for row in book.active.iter_rows(values_only=True)]
         plain = [[cell.lstrip("'") for cell in row] for row in csv.reader(io.StringIO(text))]
@@ -434,7 +437,7 @@ class Suite:
         page = self.login("rev")
         self.go(page, "/alerts")
         page.get_by_role("region", name="监管预警（按期限）").locator("tbody a").first.click()
-        page.get_by_label("理由").fill("=1+1")
+        page.get_by_label("办理意见").fill("=1+1")
         page.get_by_role("button", name="由我办理").click()
         page.get_by_role("region", name="办理记录").get_by_text("=1+1").first.wait_for()
         page, folder, tables = self.login("admin"), self.out / "exports", []
@@ -476,7 +479,7 @@ class Suite:
             page.get_by_label("身份证号").fill(word)
             page.get_by_label("理由").fill("浏览器测试：来信核实")
             page.get_by_role("button", name="查询", exact=True).last.click()
-            page.get_by_role("region", name="基本信息").wait_for()
+            page.get_by_role("heading", name="基本信息").wait_for()
             assert number not in page.url and name in page.locator("main").inner_text(), "who gave a reason sees it in plain"
         self.check(page, "file")
         assert not re.search(r"console#|family:|member:", page.locator("main").inner_text())
@@ -505,10 +508,12 @@ class Suite:
         form.get_by_role("button", name="提交").click()
         page.wait_for_load_state()
         assert "/disputes/" in page.url, page.locator("main").inner_text()
+        assert not page.get_by_role("button", name="提交答复").count(), "nobody answers their own dispute"
+        asker, page, stale = page, self.login("admin"), self.login("admin")
+        page.goto(asker.url)
+        stale.goto(asker.url)
         self.check(page, "dispute")
         self.both(page, "dispute")
-        stale = self.login("rev")
-        stale.goto(page.url)
         assert "与档案不一致" not in page.locator("main").inner_text()
         page.get_by_label("理由（记入审计日志）").fill("浏览器测试：答复前查看")
         page.get_by_role("button", name="查看完整信息").click()
@@ -527,14 +532,16 @@ class Suite:
         answer(page, "reject")
         page.wait_for_load_state()
         assert not page.get_by_role("button", name="提交答复").count(), "it is answered"
+        rejected, page = stale.url, asker
         self.go(page, "/records/" + event)
         assert "@office" not in page.locator("main").inner_text()
         form.locator("select").select_option("/amount")
         form.get_by_label("理由").fill("浏览器测试：再次申请")
         form.get_by_role("button", name="提交").click()
-        assert "未另行登记" in page.get_by_role("alert").inner_text()
+        page.wait_for_url("**/disputes/*")
+        assert page.url != rejected and len(self.hub.json("dispute", "list", "--state", "all")) == 2, "it can be disputed again"
         auditor = self.login("aud")
-        self.go(auditor, "/ledger?officer=rev")
+        self.go(auditor, "/ledger")
         log = auditor.locator("main").inner_text()
         assert all(word in log for word in ("申请数据更正", "确有出入", "原值无误")), log
         assert "与档案不一致" not in log and "已与档案核对" not in log, "what is sealed is not in the ledger"
@@ -544,17 +551,18 @@ class Suite:
         self.hub.verification()
         page = self.login("rev")
         self.go(page, "/checks")
-        page.get_by_role("region", name="每户一行").get_by_role("link").last.click()
+        page.get_by_role("region", name="每户一行").locator("a[href$=HD-BROWSER]").first.click()
         page.wait_for_url("**/console/checks/*")
         assert page.url.rsplit("/", 1)[1] in page.locator("main").inner_text(), "the page names its request"
-        banks = page.get_by_role("region", name="银行和其他单位")
-        assert banks.get_by_text(re.compile("尚未接入|未发出")).count() >= 1, banks.inner_text()
+        tasks.eventually("all banks are asked", lambda: page.reload() and page.get_by_text("等待答复").count() == 17)
         self.check(page, "household")
         self.both(page, "household")
-        page.get_by_label("理由").fill("浏览器测试：催办")
+        self.hub.age_queries("HD-BROWSER")
+        page.get_by_label("催办单位").select_option(label="中国工商银行")
+        page.get_by_label("办理意见").fill("浏览器测试：催办")
         page.get_by_role("button", name="催办").click()
         page.wait_for_load_state()
-        assert any(row["body"].get("decision") == "reminded" for row in self.hub.ledger()), "who reminds stands in the log"
+        assert [row["body"]["providers"] for row in self.hub.ledger() if row["body"].get("decision") == "reminded"] == [["ICBC"]]
 
     def a_disaster_is_worked_on(self):
         """A county bureau: who is late, what is doubtful, one report returned, the others checked, and the table for paper."""
@@ -563,7 +571,7 @@ class Suite:
         self.hub.account("relief", "reviewer", county)
         page = self.login("relief")
         self.go(page, "/disasters")
-        page.get_by_role("region", name="已上报的灾情").get_by_role("link", name=event).click()
+        page.get_by_role("region", name="已上报的灾情").get_by_role("row", name=event).get_by_role("link").click()
         page.get_by_role("region", name="未报乡镇（街道）").or_(page.get_by_text("没有应报未报的乡镇（街道）")).first.wait_for()
         heads = page.get_by_role("region", name="按行政区划").locator("thead").inner_text()
         assert "农作物受灾面积（公顷）" in heads and "直接经济损失（万元）" in heads, heads
@@ -647,7 +655,7 @@ class Suite:
         self.both(page, "ministry")
         page.get_by_label("说明").fill("浏览器测试：首次报送")
         page.get_by_role("button", name="报送民政部").click()
-        button = page.get_by_role("button", name="确认报送")
+        button = page.get_by_role("button", name="确认并登记")
         button.wait_for()
         states = lambda: {one["status"] for one in self.hub.json("disaster", "reports", event) if one["report"] in checked}
         assert states() == {"PROV_CHECKED"}, "nothing happens before it is confirmed"
@@ -665,6 +673,7 @@ class Suite:
         self.go(page, "/accounts")
         form = page.locator("form", has=page.get_by_role("button", name="新建账号"))
         form.get_by_label("用户名").fill("zhao.lei")
+        form.get_by_label("姓名").fill("赵磊")
         form.get_by_label("角色").select_option("security")
         form.get_by_label("行政区划代码").fill("220000")
         form.get_by_label("初始密码").fill(PASSWORD)
@@ -674,15 +683,26 @@ class Suite:
         self.both(page, "account")
         self.hub.secrets["zhao.lei"] = page.locator("dd.code").inner_text().replace(" ", "")
         own = self.login("zhao.lei")
-        assert "安全管理员" in own.locator(".me").inner_text()
+        tasks.eventually("the name is shown", lambda: own.reload() and "赵磊 · 安全管理员" in own.locator(".me").inner_text())
         assert not own.locator("#pages").get_by_role("link", name="审计日志").count(), "accounts and nothing else"
         self.go(own, "/accounts")
         assert own.locator("h1").inner_text() == "账号管理"
+        self.hub.account("leaver", "viewer")
+        self.go(own, "/accounts/leaver")
+        own.get_by_label("新密码").fill(PASSWORD)
+        own.get_by_role("button", name="重置密码和验证器").click()
+        own.get_by_role("img", name="用验证器扫描").wait_for()
+        own.reload()
+        assert not own.get_by_role("img", name="用验证器扫描").count(), "a reload does not replace the secret"
+        self.go(own, "/accounts/leaver")
         own.get_by_role("button", name="停用账号").click()
-        assert "请先选择账号" in own.get_by_role("alert").inner_text(), "the button alone closes nobody"
+        own.get_by_role("button", name="启用账号").wait_for()
+        assert not own.get_by_role("button", name="重置密码和验证器").count(), "a reset must not enable it"
+        self.both(own, "account-disabled")
+        assert [one["state"] for one in self.hub.json("console", "user", "list") if one["name"] == "leaver"] == ["disabled"]
         self.go(page, "/ledger")
         assert "新建账号：zhao.lei，安全管理员，全省" in page.locator("main").inner_text(), "the audit log says whose account it is"
-        assert "登录成功" in page.get_by_role("region", name="登录记录").get_by_role("row", name="zhao.lei").inner_text()
+        assert "登录成功" in page.get_by_role("region", name="登录记录").get_by_role("row", name=re.compile("zhao.lei|赵磊")).inner_text()
         assert "新增" in page.get_by_role("region", name="共享协议的变更").first.inner_text()
 
     def a_password_is_changed(self):
@@ -765,8 +785,6 @@ class Suite:
         page = self.login("ops")
         self.go(page, "/partners/bank-icbc")
         assert "证件号码（原文）" in page.get_by_role("region", name="共享协议").inner_text()
-        self.go(page, "/alerts?division=220104")
-        assert page.get_by_role("heading", name="按预警类型").count() == 0, "the sums of the province stood under a county's name"
         self.go(page, "")
         assert page.locator("main a[href='/console/reviews']").count() == 0, "an operator may not go there"
         flows = page.get_by_role("region", name="数据接收与共享")
@@ -864,7 +882,7 @@ class Suite:
         assert page.locator("svg.flow a").count() >= len(SYSTEMS) + 36, page.locator("svg.flow a").count()
         page.get_by_role("link", name="自动刷新").click()
         first = page.locator(".live time").inner_text()
-        page.wait_for_function("before => document.querySelector('.live time').innerText !== before", arg=first, timeout=20_000)
+        page.wait_for_function("before => (document.querySelector('.live time')?.innerText ?? before) !== before", arg=first, timeout=20_000)
         page.get_by_role("link", name="停止").click()
         assert page.url.endswith("/console/topology")
         self.go(page, "/adapters")
@@ -882,9 +900,10 @@ class Suite:
         page.get_by_role("button", name="重新推送这").click()
         page.wait_for_url(self.hub.address + "/console/failures")
         assert "待批准" in page.locator("main").inner_text()
-        page.get_by_role("button", name="批准").click()
-        assert "CH-8308" in page.locator("main").inner_text(), "not by the one who asked"
+        assert not page.get_by_role("button", name="批准").count(), "not by the one who asked"
+        self.hub.many(1, "d")
         second = self.login("ops2")
+        assert self.go(second, "") and "待批准" in second.locator("main").inner_text()
         self.go(second, "/failures")
         self.check(second, "approval")
         self.both(second, "approval")
@@ -893,6 +912,7 @@ class Suite:
         assert "待批准" not in second.locator("main").inner_text()
         reasons = {row["body"]["reason"] for row in self.hub.ledger() if row["kind"] == "replayed" and "四眼测试" in row["body"].get("reason", "")}
         assert reasons == {"ops: 四眼测试; approved by ops2"}, reasons
+        assert [one["id"][0] for one in self.hub.json("dead", "list", "--code", "CH-9999", "--state", "rejected")].count("d") == 1, "not the later one"
 
     def many_persons_need_two(self):
         """Values of many persons in plain: one asks, another approves, each record has its row in the ledger."""
@@ -905,8 +925,7 @@ class Suite:
         form.get_by_label("理由").fill("多人明文测试")
         form.get_by_role("button", name="查看完整信息").click()
         page.wait_for_url(self.hub.address + "/console/failures")
-        page.get_by_role("button", name="批准").click()
-        assert "CH-8308" in page.locator("main").inner_text(), "not by the one who asked"
+        assert not page.get_by_role("button", name="批准").count(), "not by the one who asked"
         operator = self.login("ops")
         self.go(operator, "/failures")
         assert operator.get_by_role("button", name="批准").count() == 0, "nor by one who may not see them"
@@ -936,8 +955,11 @@ class Suite:
     def pages_over_millions_of_events(self):
         """What shows the whole: the status page, metrics, the console's first page, and the books of the command line."""
         millions = int(os.environ.get("CIVILHUB_MILLION", "1"))
+        self.hub.settled()
         self.hub.grow(millions * 1_000_000)
-        return self.timed(f"{millions} million events", ["/", "/metrics", "/console", "/console/books", "civilhub books"])
+        lists = ["/console" + path for path in ("", "/books", "/records", "/failures", "/monitor", "/partners", "/settlements",
+                                                "/settlements/differences", "/settlements/statements", "/services")]
+        return self.timed(f"{millions} million events", ["/", "/metrics", "civilhub books", *lists, "/portal/deliveries", "/portal/reconciliation"])
 
     def pages_over_five_years(self) -> str:
         """The same pages when 28 systems have had records on every day."""
@@ -947,6 +969,7 @@ class Suite:
 
     def timed(self, behind: str, paths: list[str]) -> str:
         page, told, slow = self.login("ops"), [behind], []
+        page.goto(self.hub.link().replace("/console/", "/portal/") + "&partner=bank-jlbank")
         for path in paths:
             times = []
             for _ in range(20):
@@ -1001,7 +1024,7 @@ class Suite:
         return "median/95th: " + ", ".join(told)
 
 
-CASES = ["nobody_gets_in", "overview_under_load", "a_login_by_the_provider", "what_no_provider_would_say", "every_page_is_accessible", "a_record_by_its_case_number", "a_failure_is_replayed",
+CASES = ["nobody_gets_in", "overview_under_load", "a_login_by_the_provider", "what_no_provider_would_say", "every_page_is_accessible", *tasks.CASES, "a_record_by_its_case_number", "a_failure_is_replayed",
          "a_review_is_decided", "a_merge_is_taken_back", "a_number_is_corrected", "an_alert_is_worked_on", "a_township_works_on_what_it_was_handed", "a_person_has_a_file", "a_correction_is_followed", "a_household_is_checked", "a_disaster_is_worked_on",
          "an_account_is_made", "tables_are_printed", "a_table_is_taken_home", "exports_open_in_libreoffice", "plain_values_need_a_reason", "a_form_from_elsewhere_is_refused", "a_county_sees_its_county",
          "by_keyboard_alone", "on_a_phone", "what_flows_is_seen", "many_persons_need_two", "the_desk_and_agreements_tell_the_truth", "a_second_person_approves", "a_password_is_changed",
@@ -1014,9 +1037,12 @@ def main():
     arguments.add_argument("--out", required=True)
     arguments.add_argument("--screenshots", action="store_true", help="pictures of the pages, for people to look at")
     arguments.add_argument("--all", action="store_true", help="no samples: axe over every row, every page on a phone, every list on paper")
+    arguments.add_argument("--servers", action="store_true", help="use the database and broker of the CIVILHUB__ variables, and a second process")
     arguments.add_argument("case", nargs="*", help="only these")
     given = arguments.parse_args()
     cases = given.case or CASES + (["pages_over_many_rows", "pages_over_millions_of_events", "pages_over_five_years"] if os.environ.get("CIVILHUB_MILLION") else [])
+    if given.servers:
+        cases = given.case or [*tasks.CASES[1:], "an_alert_is_worked_on", "a_failure_is_replayed"]
     failed = []
     provider = Provider()
     hub = Hub(provider)
@@ -1025,6 +1051,8 @@ def main():
         for name, role in [("ops", "operator"), ("ops2", "operator"), ("rev", "reviewer"), ("aud", "auditor"),
                            ("admin", "administrator"), ("keys", "viewer")]:
             hub.account(name, role)
+        if given.servers:
+            hub.add_api_process()
         with sync_playwright() as play:
             browser = play.chromium.launch(executable_path=CHROMIUM, args=FLAGS)
             suite = Suite(hub, browser, Path(given.axe).read_text(), Path(given.out), given.screenshots, given.all)

@@ -6,6 +6,7 @@ mod fixture;
 mod invalid_answers;
 mod kills;
 mod races;
+mod reminders;
 mod truth;
 
 use std::{collections::BTreeSet, sync::atomic::Ordering, time::Duration};

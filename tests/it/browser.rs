@@ -5,11 +5,23 @@ use std::{
     process::{Command, Stdio},
 };
 
-use crate::support::program::PROGRAM;
+use crate::support::{hub::Backends, program::PROGRAM};
+
+const SCRIPT: &str = "scripts/interop/browser.sh";
 
 #[test]
 fn the_console_works_in_a_browser() {
-    let mut command = Command::new("scripts/interop/browser.sh");
+    run_suite(&mut Command::new(SCRIPT));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_works_on_servers_with_several_processes() {
+    let Backends::Servers { amqp, prefix, postgres } = Backends::servers().await else { unreachable!() };
+    let bus = [("CIVILHUB__BUS__KIND", "rabbitmq"), ("CIVILHUB__BUS__URL", &amqp), ("CIVILHUB__BUS__PREFIX", &prefix)];
+    run_suite(Command::new(SCRIPT).arg("--servers").envs(bus).env("CIVILHUB__STORE__URL", postgres));
+}
+
+fn run_suite(command: &mut Command) {
     command.current_dir(env!("CARGO_MANIFEST_DIR")).env("CIVILHUB_BIN", PROGRAM).env_remove("CIVILHUB_MILLION");
     let mut suite = command.stdout(Stdio::piped()).spawn().unwrap();
     let mut has_finished = false;

@@ -1,5 +1,6 @@
 //! Disputes on a running hub. Partners use the API, officers use the CLI, and the tests check the ledger afterwards.
 
+mod console;
 mod offices;
 
 use std::{path::Path, sync::Arc, time::Duration};

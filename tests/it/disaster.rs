@@ -3,6 +3,8 @@
 //!
 //! `make bench NAME=flood` runs the long version: 560,000 rows and 900 reports in a minute.
 
+mod ministry;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,

@@ -16,6 +16,7 @@ mod browser;
 mod bus;
 mod cli;
 mod connectors;
+mod console;
 mod control;
 mod correction;
 mod crash;

@@ -42,6 +42,7 @@ async fn county_sees_its_split_of_persons_from_two_counties(db: Db) {
         keys: hub.keys.clone(),
     };
     let merge = format!("/console/changes/{}", Box::pin(service.merge(&one, &other, "by mistake", true)).await.unwrap().change);
+    harness.running.wait_until_drained().await;
     let (status, split) = console::post(&hub.store, listen, REVIEWER, &merge, &[("reason", "two cards")]).await;
     assert_eq!(status, 303);
     for county in ["220171", "220102"] {
@@ -62,7 +63,7 @@ async fn unmasking_a_duplicate_is_audited_on_the_original(db: Db) {
     let harness = routed(&db, &both).await;
     let (hub, listen) = (&harness.running.hub, harness.running.listen.unwrap());
     let path = format!("/console/records/{}", both[1].id);
-    assert_eq!(console::post(&hub.store, listen, REVIEWER, &path, &[("reason", "a complaint")]).await.0, 200);
+    assert!(console::unmasked(&hub.store, listen, REVIEWER, &path, "a complaint").await.contains("孙玉兰"));
     let sql = "SELECT l.event_id FROM ledger l JOIN person_event e ON e.event_id = l.event_id WHERE l.kind = 'seen'";
     assert_eq!(hub.store.read(sql, &[]).await.unwrap().len(), 1);
     harness.running.stop().await;

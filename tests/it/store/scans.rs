@@ -24,6 +24,8 @@ const ALLOWED_SCANS: &[(&str, &str)] = &[
     ("WITH stems AS MATERIALIZED", "disaster_report"),
     ("MIN(batch_id), MAX(batch_id)", "lake_batch"),
     ("COUNT(*), MIN(at), MAX(at) FROM dead", "dead"),
+    // Reads the last index entry of each partner.
+    ("ORDER BY n.at DESC LIMIT 1", "delivery_attempt receipt"),
     // Ledger verification.
     ("FROM ledger_head UNION ALL", "ledger_checkpoint"),
     ("FROM receipt LIMIT 1000000", "receipt"),
@@ -45,8 +47,7 @@ const ALLOWED_SCANS: &[(&str, &str)] = &[
 ];
 
 /// The ends of statement prefixes, to which a condition is appended.
-const PREFIXES: [&str; 4] =
-    ["at FROM partner_batch", "= receipt.delivery_id", "closed_at FROM dispute", "loss FROM aid_statement"];
+const PREFIXES: [&str; 4] = ["at FROM partner_batch", "= receipt.delivery_id", "officer FROM dispute", "loss FROM aid_statement"];
 
 /// Fragments of the statements whose batches are joined with few rows: the receivers of one dispute, and the full loads
 /// of an earlier release.
