@@ -28,6 +28,9 @@ use versions::{
 /// Refresh interval while the console is in use. `IDLE_EVERY` is the additional wait while it is not.
 const REFRESH_EVERY: Duration = Duration::from_secs(2);
 const IDLE_EVERY: Duration = Duration::from_secs(15);
+/// A page waits up to `MAX_REFRESH_WAIT` for a new snapshot if the latest is older than this.
+const MAX_SNAPSHOT_AGE_MS: i64 = 5_000;
+const MAX_REFRESH_WAIT: Duration = Duration::from_millis(500);
 
 /// The result of a source's latest poll.
 #[derive(Debug, Clone, Default)]
@@ -138,9 +141,13 @@ pub(super) struct DashboardCache {
 impl Console {
     /// Returns the latest dashboard snapshot, and computes one if there is none yet. Also wakes the background refresh.
     pub(super) async fn dashboard_snapshot(&self) -> Result<Arc<DashboardSnapshot>, db::Error> {
+        let latest = || self.dashboard.lock().unwrap_or_else(PoisonError::into_inner).snapshot.clone();
+        let refreshed = self.dashboard_refreshed.notified();
         self.dashboard_accessed.notify_one();
-        let snapshot = self.dashboard.lock().unwrap_or_else(PoisonError::into_inner).snapshot.clone();
-        match snapshot {
+        if latest().is_some_and(|snapshot| clock::millis() - snapshot.at > MAX_SNAPSHOT_AGE_MS) {
+            let _ = tokio::time::timeout(MAX_REFRESH_WAIT, refreshed).await;
+        }
+        match latest() {
             Some(snapshot) => Ok(snapshot),
             None => self.refresh_dashboard().await,
         }
@@ -170,6 +177,7 @@ impl Console {
         });
         let mut cache = self.dashboard.lock().unwrap_or_else(PoisonError::into_inner);
         (cache.last, cache.snapshot) = (Some(now), Some(Arc::clone(&snapshot)));
+        self.dashboard_refreshed.notify_waiters();
         Ok(snapshot)
     }
 }

@@ -89,6 +89,7 @@ pub struct Console {
     dashboard: Mutex<dashboard::DashboardCache>,
     /// Notified on each dashboard access, to wake the background refresh.
     dashboard_accessed: Arc<tokio::sync::Notify>,
+    dashboard_refreshed: tokio::sync::Notify,
     provider: Option<oidc::Provider>,
     limits: moka::sync::Cache<String, Arc<DefaultDirectRateLimiter>>,
     logins: DefaultDirectRateLimiter,
@@ -119,6 +120,7 @@ impl Console {
             stewardship_service: OnceLock::new(),
             dashboard: Mutex::default(),
             dashboard_accessed: Arc::default(),
+            dashboard_refreshed: tokio::sync::Notify::new(),
             limits: moka::sync::Cache::builder().max_capacity(10_000).time_to_idle(Duration::from_secs(600)).build(),
             logins: guard::limiter(guard::LOGINS_PER_SECOND, guard::LOGIN_BURST),
             portal_logins: guard::limiter(guard::LOGINS_PER_SECOND, guard::LOGIN_BURST),
