@@ -1,6 +1,6 @@
 # Values of civilhub. The comments that begin with `# --` make the table of README.md (scripts/chart/chart_readme.py).
-# Unknown keys are refused by name; only `global`, annotations and `extra…` are free.
-# No value is ever a secret: credentials come from Secrets that you make, by their name and key.
+# Unknown keys are refused by name; only `global`, annotations and parts of a pod spec are free.
+# No value is a secret. Credentials come from your Secrets, or are generated for the bundled servers.
 
 # -- For a chart that has this one as a dependency with `condition: civilhub.enabled`.
 enabled: true
@@ -62,9 +62,37 @@ configuration:
   # -- A ConfigMap with the key `civilhub.toml`, instead of the text.
   existingConfigMap: ""
 
+# Your own files, as file name to text, such as `--set-file 'files.codes.shelter_kind\.csv=shelter_kind.csv'`. They add to the built-in ones.
+files:
+  # -- JSON Schemas, named `<dataset>/v<n>.json`.
+  schemas: {}
+  # -- Code lists, named `<list>.csv`.
+  codes: {}
+  # -- Supervision rules, named `<rule>.toml`.
+  rules: {}
+  # -- Policies, such as `medical-aid.json` and `added-divisions.csv`.
+  policies: {}
+  # -- Workday calendars, named `<year>.toml`.
+  workdays: {}
+
+postgresql:
+  # -- Run one PostgreSQL pod for evaluation, without replication or backups. The chart then also generates the hub's keys, and reads the `hotline` system unless `systems` names others.
+  enabled: false
+  # -- The official image, or a mirror of it.
+  image: postgres:18
+  storage:
+    # -- Size of its volume, which stays after an uninstall.
+    size: 10Gi
+    # -- Storage class; empty: the cluster's default.
+    className: ""
+  # -- Memory and CPU.
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 2Gi}
+
 store:
   existingSecret:
-    # -- Secret that holds the address of PostgreSQL. Needed.
+    # -- Secret that holds the URL of PostgreSQL. Required unless `postgresql.enabled` is set.
     name: ""
     # -- Key of the whole address: `postgres://user:password@host:5432/database` (with standbys `host1:5432,host2:5432`: whichever takes writes is used), with `?sslmode=verify-full&sslrootcert=/run/secrets/civilhub/store/ca.crt` for TLS.
     urlKey: url
@@ -79,6 +107,23 @@ store:
     privateKeyKey: ""
 
 rabbitmq:
+  # -- Run one RabbitMQ pod for evaluation, instead of using `mode`.
+  enabled: false
+  # -- The official image for that pod, or a mirror of it.
+  image: rabbitmq:4.2
+  storage:
+    # -- Size of its volume, which stays after an uninstall.
+    size: 5Gi
+    # -- Storage class; empty: the cluster's default.
+    className: ""
+  # -- Its memory and CPU.
+  resources:
+    requests: {cpu: 250m, memory: 512Mi}
+    limits: {memory: 1Gi}
+  # -- Its lines of rabbitmq.conf. Keep the memory alarm at 60 % of the limit.
+  config: |
+    vm_memory_high_watermark.absolute = 600MiB
+    raft.wal_max_size_bytes = 67108864
   # -- `existing`: a broker that is there, by the address in `existingSecret`. `operator`: a RabbitmqCluster is made for the RabbitMQ cluster operator, and its default user is used.
   mode: existing
   existingSecret:
@@ -102,10 +147,11 @@ rabbitmq:
     resources:
       requests: {cpu: "1", memory: 2Gi}
       limits: {memory: 2Gi}
-    # -- More lines of rabbitmq.conf, whole.
+    # -- More lines of rabbitmq.conf. A node needs three to four times the size of the Raft log below its memory alarm.
     additionalConfig: |
       cluster_partition_handling = pause_minority
       disk_free_limit.relative = 1.0
+      raft.wal_max_size_bytes = 67108864
     # -- Keep the cluster, with what is on its queues, when the release is uninstalled.
     keep: true
     # -- Annotations of the RabbitmqCluster.
@@ -121,7 +167,7 @@ rabbitmq:
 
 keys:
   existingSecret:
-    # -- Secret that holds `keys.toml`, the hub's own keys, mounted as a file in every role. Needed; never made by the chart. Without these keys identity numbers in the store cannot be read again: keep a copy elsewhere.
+    # -- Secret that holds `keys.toml`, the hub's own keys, mounted as a file in every role. Required unless `postgresql.enabled` is set. Without these keys identity numbers in the store cannot be read again: keep a copy elsewhere.
     name: ""
     # -- Its key.
     key: keys.toml
@@ -132,10 +178,10 @@ keys:
 # `network` with `egress` (list of `cidrs` and `ports` that the adapters may call) and `ingress` (networks that may push).
 systems: []
 
-# -- The partners of this hub. Each: `slug`; `file` (the whole partner file as text: `--set-file partners[0].file=…`) or `existingConfigMap` (key `<slug>.toml`);
-# `credentials` with `existingSecret`, `files` (keys mounted in `/run/secrets/civilhub/partners/<slug>/`, to be named as `secret_file`, `token_file` or `ca_file`) and `env` (addresses; keys and tokens are refused there);
+# -- The partners of this hub, keyed by slug, or as a list of entries with `slug`. Each: `file` (the whole partner file as text: `--set-file partners.<slug>.file=…`) or `existingConfigMap` (key `<slug>.toml`);
+# `credentials` with `existingSecret`, `files` (keys mounted in `/run/secrets/civilhub/partners/<slug>/`, to be named as `secret_file`, `token_file` or `ca_file`) and `env` (variable of the partner file to key of the Secret);
 # `network` with `egress` (list of `cidrs` and `ports` that the roles deliver and exchange may call, as in `allow` of the file) and `ingress` (networks that may call the API).
-partners: []
+partners: null
 # -- Where the partner files are: `values` (the entries above) or `image` (the set of the image, `config/partners`; the entries above then give credentials and networks only).
 partnerFiles: values
 
@@ -171,6 +217,24 @@ adapters:
   priorityClassName: ""
   # -- More variables of this role, as in a container.
   extraEnv: []
+  # -- More `envFrom` sources of this role.
+  extraEnvFrom: []
+  # -- More labels of this role's pods.
+  podLabels: {}
+  # -- More containers of this role.
+  sidecars: []
+  # -- More init containers of this role.
+  initContainers: []
+  # -- More volumes of this role.
+  extraVolumes: []
+  # -- More mounts of this role.
+  extraVolumeMounts: []
+  # -- Topology spread constraints of this role, instead of the common ones.
+  topologySpreadConstraints: []
+  # -- Fields that replace those of this role's pod security context.
+  podSecurityContext: {}
+  # -- Fields that replace those of this role's container security context.
+  securityContext: {}
 
 router:
   # -- Pods, without autoscaling. They share the partitions, so more than `bus.partitions` add no speed.
@@ -210,6 +274,24 @@ router:
   priorityClassName: ""
   # -- More variables of this role, as in a container.
   extraEnv: []
+  # -- More `envFrom` sources of this role.
+  extraEnvFrom: []
+  # -- More labels of this role's pods.
+  podLabels: {}
+  # -- More containers of this role.
+  sidecars: []
+  # -- More init containers of this role.
+  initContainers: []
+  # -- More volumes of this role.
+  extraVolumes: []
+  # -- More mounts of this role.
+  extraVolumeMounts: []
+  # -- Topology spread constraints of this role, instead of the common ones.
+  topologySpreadConstraints: []
+  # -- Fields that replace those of this role's pod security context.
+  podSecurityContext: {}
+  # -- Fields that replace those of this role's container security context.
+  securityContext: {}
 
 supervision:
   # -- Pods that check records against the supervision rules. With 0, the routers do that.
@@ -230,6 +312,24 @@ supervision:
   priorityClassName: ""
   # -- More variables of this role, as in a container.
   extraEnv: []
+  # -- More `envFrom` sources of this role.
+  extraEnvFrom: []
+  # -- More labels of this role's pods.
+  podLabels: {}
+  # -- More containers of this role.
+  sidecars: []
+  # -- More init containers of this role.
+  initContainers: []
+  # -- More volumes of this role.
+  extraVolumes: []
+  # -- More mounts of this role.
+  extraVolumeMounts: []
+  # -- Topology spread constraints of this role, instead of the common ones.
+  topologySpreadConstraints: []
+  # -- Fields that replace those of this role's pod security context.
+  podSecurityContext: {}
+  # -- Fields that replace those of this role's container security context.
+  securityContext: {}
 
 deliver:
   # -- Pods. They share the partners, and need a lake that several nodes can mount.
@@ -263,6 +363,24 @@ deliver:
   priorityClassName: ""
   # -- More variables of this role, as in a container.
   extraEnv: []
+  # -- More `envFrom` sources of this role.
+  extraEnvFrom: []
+  # -- More labels of this role's pods.
+  podLabels: {}
+  # -- More containers of this role.
+  sidecars: []
+  # -- More init containers of this role.
+  initContainers: []
+  # -- More volumes of this role.
+  extraVolumes: []
+  # -- More mounts of this role.
+  extraVolumeMounts: []
+  # -- Topology spread constraints of this role, instead of the common ones.
+  topologySpreadConstraints: []
+  # -- Fields that replace those of this role's pod security context.
+  podSecurityContext: {}
+  # -- Fields that replace those of this role's container security context.
+  securityContext: {}
 
 exchange:
   # -- Verification and the other exchanges.
@@ -285,6 +403,24 @@ exchange:
   priorityClassName: ""
   # -- More variables of this role, as in a container.
   extraEnv: []
+  # -- More `envFrom` sources of this role.
+  extraEnvFrom: []
+  # -- More labels of this role's pods.
+  podLabels: {}
+  # -- More containers of this role.
+  sidecars: []
+  # -- More init containers of this role.
+  initContainers: []
+  # -- More volumes of this role.
+  extraVolumes: []
+  # -- More mounts of this role.
+  extraVolumeMounts: []
+  # -- Topology spread constraints of this role, instead of the common ones.
+  topologySpreadConstraints: []
+  # -- Fields that replace those of this role's pod security context.
+  podSecurityContext: {}
+  # -- Fields that replace those of this role's container security context.
+  securityContext: {}
 
 api:
   # -- Pods, without autoscaling.
@@ -336,6 +472,24 @@ api:
   priorityClassName: ""
   # -- More variables of this role, as in a container.
   extraEnv: []
+  # -- More `envFrom` sources of this role.
+  extraEnvFrom: []
+  # -- More labels of this role's pods.
+  podLabels: {}
+  # -- More containers of this role.
+  sidecars: []
+  # -- More init containers of this role.
+  initContainers: []
+  # -- More volumes of this role.
+  extraVolumes: []
+  # -- More mounts of this role.
+  extraVolumeMounts: []
+  # -- Topology spread constraints of this role, instead of the common ones.
+  topologySpreadConstraints: []
+  # -- Fields that replace those of this role's pod security context.
+  podSecurityContext: {}
+  # -- Fields that replace those of this role's container security context.
+  securityContext: {}
 
 ingress:
   # -- TLS for partners and pushing systems, and apart from them for the console.
@@ -397,6 +551,10 @@ httpRoute:
   parentRefs: []
   # -- Name of the host for partners and pushing systems; its paths are those of `ingress`. Needed when enabled, unless only the console is served.
   host: ""
+  # -- Request timeout of every route. Envoy's default of 15 s ends long polls and exports. Needs Gateway API 1.2; empty: not set.
+  timeout: 300s
+  # -- Remove `X-Request-Id` from pushed requests, because Envoy replaces it. The hub then recognises a repeated push by its body. Set false if the gateway preserves the header.
+  removeRequestId: true
   # -- Annotations of the HTTPRoutes.
   annotations: {}
   console:
@@ -430,6 +588,10 @@ networkPolicy:
   ingressController:
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: ingress-nginx}
+  # -- Peers that are the RabbitMQ operator. It calls the broker's management port.
+  rabbitmqOperator:
+    - namespaceSelector:
+        matchLabels: {kubernetes.io/metadata.name: rabbitmq-system}
   # -- Peers that may read `/metrics`.
   monitoring:
     - namespaceSelector:
@@ -482,6 +644,11 @@ security:
   # -- Group that owns mounted volumes; null as above.
   fsGroup: 10001
 
+# -- Fields that replace those of the security context of the hub's pods.
+podSecurityContext: {}
+# -- Fields that replace those of the security context of the hub's containers.
+securityContext: {}
+
 serviceAccount:
   # -- An account of its own, without rights and without a mounted token; the migration before an upgrade has another one like it.
   create: true
@@ -518,6 +685,18 @@ dashboard:
   # -- Annotations of the ConfigMap, such as the sidecar's folder.
   annotations: {}
 
+# -- Labels of every resource and pod.
+commonLabels: {}
+# -- Labels of every pod.
+podLabels: {}
+# -- More `envFrom` sources of the roles and `helm test`.
+extraEnvFrom: []
+# -- More containers in the pod of every role.
+sidecars: []
+# -- Init containers of every role. They run before the chart's own.
+initContainers: []
+# -- Topology spread constraints of every role, instead of those of `topologySpread`. The default `labelSelector` is the role's pods.
+topologySpreadConstraints: []
 # -- Annotations of every resource.
 commonAnnotations: {}
 # -- Free: more variables of the roles, the sandbox and `helm test`. A migration gets the address of the store alone.

@@ -34,11 +34,20 @@ app.kubernetes.io/name: {{ include "civilhub.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
+{{/* The chart's labels win over `commonLabels`, because selectors depend on them. */}}
 {{- define "civilhub.labels" -}}
-{{ include "civilhub.selector" . }}
-app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
-app.kubernetes.io/managed-by: {{ .Release.Service }}
-helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63 }}
+{{- $labels := include "civilhub.selector" . | fromYaml -}}
+{{- $_ := set $labels "app.kubernetes.io/version" .Chart.AppVersion -}}
+{{- $_ := set $labels "app.kubernetes.io/managed-by" .Release.Service -}}
+{{- $_ := set $labels "helm.sh/chart" (printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | trunc 63) -}}
+{{- merge $labels (omit (.Values.commonLabels | default dict) "app.kubernetes.io/component" "civilhub/metrics") | toYaml -}}
+{{- end -}}
+
+{{/* The labels of a pod. Arguments: root, component, own (the role's values, optional). */}}
+{{- define "civilhub.podLabels" -}}
+{{- $selector := merge (dict "app.kubernetes.io/component" .component) (include "civilhub.selector" .root | fromYaml) -}}
+{{- $given := merge (dict) ((.own | default dict).podLabels | default dict) (.root.Values.podLabels | default dict) -}}
+{{- merge $selector (omit $given "civilhub/metrics") (include "civilhub.labels" .root | fromYaml) | toYaml -}}
 {{- end -}}
 
 {{/* The metadata of a resource. Arguments: root, name, component (may be left out), labels, annotations. */}}
@@ -46,12 +55,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" | 
 name: {{ .name | quote }}
 namespace: {{ .root.Release.Namespace | quote }}
 labels:
-  {{- include "civilhub.labels" .root | nindent 2 }}
+  {{- merge (dict) (.labels | default dict) (include "civilhub.labels" .root | fromYaml) | toYaml | nindent 2 }}
   {{- with .component }}
   app.kubernetes.io/component: {{ . }}
-  {{- end }}
-  {{- with .labels }}
-  {{- toYaml . | nindent 2 }}
   {{- end }}
 {{- with merge (dict) (.annotations | default dict) (.root.Values.commonAnnotations | default dict) }}
 annotations:
@@ -77,7 +83,7 @@ annotations:
 {{- end -}}
 {{- end -}}
 
-{{/* The RabbitmqCluster that the chart makes. */}}
+{{/* The name of the broker that the chart makes: a RabbitmqCluster, or the bundled server. */}}
 {{- define "civilhub.broker" -}}
 {{- include "civilhub.service" (dict "root" . "suffix" "rabbitmq") -}}
 {{- end -}}

@@ -37,8 +37,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "civilhub.labels" $root | nindent 8 }}
-        app.kubernetes.io/component: {{ $role }}
+        {{- include "civilhub.podLabels" (dict "root" $root "component" $role "own" $values) | nindent 8 }}
         civilhub/metrics: "true"
       annotations:
         checksum/configuration: {{ include "civilhub.checksum" $root }}
@@ -47,15 +46,16 @@ spec:
         {{- end }}
     spec:
       serviceAccountName: {{ include "civilhub.serviceAccount" $root | quote }}
-      {{- include "civilhub.podSecurity" $root | nindent 6 }}
+      {{- include "civilhub.podSecurity" $ | nindent 6 }}
       terminationGracePeriodSeconds: {{ $root.Values.drain.gracePeriodSeconds }}
       {{- include "civilhub.placement" (dict "root" $root "own" $values) | nindent 6 }}
       {{- include "civilhub.spread" (dict "root" $root "role" $role) | nindent 6 }}
       initContainers:
+        {{- include "civilhub.joined" (merge (dict "key" "initContainers") $) | nindent 8 }}
         # Brings the tables up to date when the release is new; before an upgrade a hook has done it, and this finds nothing
         # to do. Several at once wait for one another.
         - name: migrate
-          {{- include "civilhub.container" $root | nindent 10 }}
+          {{- include "civilhub.container" $ | nindent 10 }}
           args: [migrate]
           env:
             {{- include "civilhub.env.store" $root | nindent 12 }}
@@ -68,10 +68,11 @@ spec:
         # A new pod knows no last good version of a partner's file. Records would pass that partner by, and a household would be
         # verified without that bank: the old pods go on.
         - name: partners
-          {{- include "civilhub.container" $root | nindent 10 }}
+          {{- include "civilhub.container" $ | nindent 10 }}
           args: [partner, list]
           env:
             {{- include "civilhub.env" (dict "root" $root "role" $role) | nindent 12 }}
+          {{- include "civilhub.envFrom" $ | nindent 10 }}
           resources:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 256Mi}
@@ -80,10 +81,11 @@ spec:
         {{- end }}
       containers:
         - name: {{ $role }}
-          {{- include "civilhub.container" $root | nindent 10 }}
+          {{- include "civilhub.container" $ | nindent 10 }}
           args: [serve, {{ $role }}]
           env:
             {{- include "civilhub.env" (dict "root" $root "role" $role) | nindent 12 }}
+          {{- include "civilhub.envFrom" $ | nindent 10 }}
           ports:
             - {name: http, containerPort: 8080, protocol: TCP}
             {{- if include "civilhub.secured" . }}
@@ -99,32 +101,31 @@ spec:
             {{- toYaml $values.resources | nindent 12 }}
           volumeMounts:
             {{- include "civilhub.mounts" (dict "root" $root "role" $role) | nindent 12 }}
+        {{- include "civilhub.joined" (merge (dict "key" "sidecars") $) | nindent 8 }}
       volumes:
         {{- include "civilhub.volumes" (dict "root" $root "role" $role) | nindent 8 }}
 {{- end -}}
 
-{{/* What the restricted profile asks of a pod, and no token of the API server. Pods name their account themselves. */}}
+{{/* What the restricted profile asks of a pod, and no token of the API server. Arguments: root, role (optional). */}}
 {{- define "civilhub.podSecurity" -}}
 automountServiceAccountToken: false
 # Services of the namespace would become variables of the hub otherwise.
 enableServiceLinks: false
-{{- with concat (.Values.image.pullSecrets | default list) (dig "imagePullSecrets" list .Values.global | default list) | uniq }}
+{{- with concat (.root.Values.image.pullSecrets | default list) (dig "imagePullSecrets" list .root.Values.global | default list) | uniq }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ if kindIs "map" . }}{{ .name | quote }}{{ else }}{{ . | quote }}{{ end }}
   {{- end }}
 {{- end }}
+{{- $context := dict "runAsNonRoot" true "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- with .root.Values.security.runAsUser }}
+{{- $context = merge $context (dict "runAsUser" (int64 .) "runAsGroup" (int64 .)) }}
+{{- end }}
+{{- with .root.Values.security.fsGroup }}
+{{- $context = merge $context (dict "fsGroup" (int64 .) "fsGroupChangePolicy" "OnRootMismatch") }}
+{{- end }}
 securityContext:
-  runAsNonRoot: true
-  {{- with .Values.security.runAsUser }}
-  runAsUser: {{ int64 . }}
-  runAsGroup: {{ int64 . }}
-  {{- end }}
-  {{- with .Values.security.fsGroup }}
-  fsGroup: {{ int64 . }}
-  fsGroupChangePolicy: OnRootMismatch
-  {{- end }}
-  seccompProfile: {type: RuntimeDefault}
+  {{- include "civilhub.overridden" (merge (dict "key" "podSecurityContext" "defaults" $context) .) | nindent 2 }}
 {{- end -}}
 
 {{/* Where a pod may run: each value as its part has it (`own`, may be left out), else as all pods have it. */}}
@@ -138,18 +139,27 @@ securityContext:
 {{- with $placement }}{{ toYaml . }}{{ end -}}
 {{- end -}}
 
+{{/* The image and security context of a container of the hub. Arguments: root, role (optional). */}}
 {{- define "civilhub.container" -}}
-image: {{ include "civilhub.image" . }}
-imagePullPolicy: {{ .Values.image.pullPolicy }}
+image: {{ include "civilhub.image" .root }}
+imagePullPolicy: {{ .root.Values.image.pullPolicy }}
+{{ include "civilhub.containerSecurity" . }}
+{{- end -}}
+
+{{- define "civilhub.containerSecurity" -}}
+{{- $context := dict "allowPrivilegeEscalation" false "readOnlyRootFilesystem" true "capabilities" (dict "drop" (list "ALL")) -}}
 securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+  {{- include "civilhub.overridden" (merge (dict "key" "securityContext" "defaults" $context) .) | nindent 2 }}
 {{- end -}}
 
 {{- define "civilhub.spread" -}}
 {{- $spread := .root.Values.topologySpread -}}
+{{- $own := (index .root.Values .role).topologySpreadConstraints | default .root.Values.topologySpreadConstraints -}}
 topologySpreadConstraints:
+  {{- range $own }}
+  {{- $pods := include "civilhub.pods" (dict "root" $.root "component" $.role) | fromYaml }}
+  - {{ merge (dict "labelSelector" (.labelSelector | default $pods)) . | toJson }}
+  {{- else }}
   - maxSkew: 1
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: {{ $spread.hosts }}
@@ -163,6 +173,7 @@ topologySpreadConstraints:
     labelSelector:
       {{- include "civilhub.pods" (dict "root" $.root "component" $.role) | nindent 6 }}
     matchLabelKeys: [pod-template-hash]
+  {{- end }}
   {{- end }}
 {{- end -}}
 
@@ -189,11 +200,17 @@ readinessProbe:
 
 {{/* The address of the store alone: all that a migration needs. */}}
 {{- define "civilhub.env.store" -}}
+{{- if include "civilhub.isBundled" (dict "root" . "server" "postgresql") -}}
+{{ include "civilhub.env.password" (dict "root" . "name" "POSTGRES_PASSWORD" "server" "postgresql") }}
+- name: CIVILHUB__STORE__URL
+  value: postgres://civilhub:$(POSTGRES_PASSWORD)@{{ include "civilhub.service" (dict "root" . "suffix" "postgresql") }}:5432/civilhub
+{{- else -}}
 - name: CIVILHUB__STORE__URL
   valueFrom:
     secretKeyRef:
       name: {{ .Values.store.existingSecret.name | quote }}
       key: {{ .Values.store.existingSecret.urlKey | quote }}
+{{- end -}}
 {{- end -}}
 
 {{/* Places and addresses, which only the pod knows; all other settings stand in the configuration file. */}}
@@ -215,16 +232,19 @@ readinessProbe:
 - {name: CIVILHUB__KEYS__FILE, value: /run/secrets/civilhub/keys/keys.toml}
 - {name: CIVILHUB__PATHS__ADAPTERS, value: /usr/share/civilhub/adapters}
 - {name: CIVILHUB__PATHS__SCHEMAS, value: /usr/share/civilhub/schemas}
-- {name: CIVILHUB__PATHS__PARTNERS, value: {{ ternary "/usr/share/civilhub/config/partners" "/etc/civilhub/partners" (eq $root.Values.partnerFiles "image") }}}
+- {name: CIVILHUB__PATHS__PARTNERS, value: {{ ternary "/usr/share/civilhub/config/partners" "/etc/civilhub/partners" (eq (include "civilhub.partnerFiles" $root) "image") }}}
+{{- range $kind, $_ := include "civilhub.ownFiles" $root | fromJson }}
+- {name: CIVILHUB__PATHS__{{ upper $kind }}, value: /etc/civilhub/{{ $kind }}}
+{{- end }}
 {{ include "civilhub.env.store" $root }}
 - {name: CIVILHUB__BUS__KIND, value: rabbitmq}
 {{ include "civilhub.env.bus" $root }}
-{{- range $root.Values.systems }}
+{{- range include "civilhub.systems" $root | fromJsonArray }}
 {{- if or (has $.role (list "adapters" "test")) (and (eq $.role "api") .push) }}
 {{- include "civilhub.env.credentials" .credentials }}
 {{- end }}
 {{- end }}
-{{- range $root.Values.partners }}
+{{- range include "civilhub.partners" $root | fromJsonArray }}
 {{- include "civilhub.env.credentials" .credentials }}
 {{- end }}
 {{- $values := index $root.Values (ternary "adapters" .role (eq .role "test")) }}
@@ -247,19 +267,30 @@ readinessProbe:
 {{- toYaml $once -}}
 {{- end -}}
 
+{{- define "civilhub.envFrom" -}}
+{{- with include "civilhub.joined" (dict "root" .root "role" (ternary "adapters" .role (eq .role "test")) "key" "extraEnvFrom") -}}
+envFrom:
+  {{- . | nindent 2 }}
+{{- end -}}
+{{- end -}}
+
 {{- define "civilhub.listen" -}}
 {{- if .Values.ipv6 }}"[::]:8080"{{ else }}"0.0.0.0:8080"{{ end -}}
 {{- end -}}
 
 {{- define "civilhub.slugs" -}}
 {{- $slugs := list -}}
-{{- range .Values.systems -}}{{- $slugs = append $slugs .slug -}}{{- end -}}
+{{- range include "civilhub.systems" . | fromJsonArray -}}{{- $slugs = append $slugs .slug -}}{{- end -}}
 {{- join "," $slugs -}}
 {{- end -}}
 
 {{/* The operator's generated passwords have only letters, digits, - and _: they may stand in an address as they are. */}}
 {{- define "civilhub.env.bus" -}}
-{{- if eq .Values.rabbitmq.mode "operator" -}}
+{{- if include "civilhub.isBundled" (dict "root" . "server" "rabbitmq") -}}
+{{ include "civilhub.env.password" (dict "root" . "name" "RABBITMQ_PASSWORD" "server" "rabbitmq") }}
+- name: CIVILHUB__BUS__URL
+  value: amqp://civilhub:$(RABBITMQ_PASSWORD)@{{ include "civilhub.broker" . }}:5672/%2f
+{{- else if eq .Values.rabbitmq.mode "operator" -}}
 {{- $secret := printf "%s-default-user" (include "civilhub.broker" .) -}}
 - name: RABBITMQ_USERNAME
   valueFrom:
@@ -305,13 +336,13 @@ readinessProbe:
 {{- if include "civilhub.secured" . }}
 - {name: tls, mountPath: /run/secrets/civilhub/tls, readOnly: true}
 {{- end }}
-{{- if include "civilhub.secretFiles" (dict "list" $root.Values.partners) }}
+{{- if include "civilhub.secretFiles" (dict "list" (include "civilhub.partners" $root | fromJsonArray)) }}
 - {name: partner-secrets, mountPath: /run/secrets/civilhub/partners, readOnly: true}
 {{- end }}
 {{- if include "civilhub.systemFiles" . }}
 - {name: system-secrets, mountPath: /run/secrets/civilhub/systems, readOnly: true}
 {{- end }}
-{{- range $root.Values.systems }}
+{{- range include "civilhub.systems" $root | fromJsonArray }}
 {{- if .adapter }}
 - {name: {{ include "civilhub.adapterVolume" . }}, mountPath: /usr/share/civilhub/adapters/{{ .slug }}, readOnly: true}
 {{- end }}
@@ -319,12 +350,13 @@ readinessProbe:
 {{- if eq .role "adapters" }}
 - {name: inbox, mountPath: /var/lib/civilhub/inbox}
 {{- end }}
-{{- if eq .role "deliver" }}
+{{- if or (eq .role "deliver") (and (eq .role "test") (include "civilhub.testsLake" $root)) }}
 - {name: lake, mountPath: /var/lib/civilhub/lake}
 {{- end }}
-{{- with $root.Values.extraVolumeMounts }}
-{{ toYaml . }}
+{{- range $kind, $_ := include "civilhub.ownFiles" $root | fromJson }}
+- {name: own-{{ $kind }}, mountPath: /etc/civilhub/{{ $kind }}, readOnly: true}
 {{- end }}
+{{ include "civilhub.joined" (dict "root" $root "role" .role "key" "extraVolumeMounts") }}
 {{- end -}}
 
 {{- define "civilhub.volumes" -}}
@@ -341,7 +373,7 @@ readinessProbe:
     sources:
       - configMap:
           name: {{ include "civilhub.named" (dict "root" $root "suffix" "partners") }}
-      {{- range $root.Values.partners }}
+      {{- range include "civilhub.partners" $root | fromJsonArray }}
       {{- if .existingConfigMap }}
       - configMap:
           name: {{ .existingConfigMap | quote }}
@@ -350,9 +382,9 @@ readinessProbe:
       {{- end }}
 - name: keys
   secret:
-    secretName: {{ $root.Values.keys.existingSecret.name | quote }}
+    secretName: {{ $root.Values.keys.existingSecret.name | default (include "civilhub.generatedSecret" $root) | quote }}
     defaultMode: 0440
-    items: [{key: {{ $root.Values.keys.existingSecret.key | quote }}, path: keys.toml}]
+    items: [{key: {{ ternary "keys.toml" $root.Values.keys.existingSecret.key (not $root.Values.keys.existingSecret.name) | quote }}, path: keys.toml}]
 {{- with include "civilhub.secured" . }}
 - name: tls
   secret:
@@ -365,7 +397,7 @@ readinessProbe:
       - {key: {{ . | quote }}, path: clients.crt}
       {{- end }}
 {{- end }}
-{{- with include "civilhub.secretFiles" (dict "list" $root.Values.partners) }}
+{{- with include "civilhub.secretFiles" (dict "list" (include "civilhub.partners" $root | fromJsonArray)) }}
 - name: partner-secrets
   projected:
     defaultMode: 0440
@@ -379,7 +411,7 @@ readinessProbe:
     sources:
       {{- . | nindent 6 }}
 {{- end }}
-{{- range $root.Values.systems }}
+{{- range include "civilhub.systems" $root | fromJsonArray }}
 {{- if .adapter }}
 - name: {{ include "civilhub.adapterVolume" . }}
   configMap:
@@ -389,12 +421,19 @@ readinessProbe:
 {{- if eq .role "adapters" }}
 {{ include "civilhub.claim" (dict "root" $root "name" "inbox" "values" $root.Values.adapters.inbox) }}
 {{- end }}
-{{- if eq .role "deliver" }}
+{{- if or (eq .role "deliver") (and (eq .role "test") (include "civilhub.testsLake" $root)) }}
 {{ include "civilhub.claim" (dict "root" $root "name" "lake" "values" $root.Values.deliver.lake) }}
 {{- end }}
-{{- with $root.Values.extraVolumes }}
-{{ toYaml . }}
+{{- range $kind, $files := include "civilhub.ownFiles" $root | fromJson }}
+- name: own-{{ $kind }}
+  configMap:
+    name: {{ include "civilhub.named" (dict "root" $root "suffix" $kind) }}
+    items:
+      {{- range $path, $_ := $files }}
+      - {key: {{ replace "/" "." $path | quote }}, path: {{ quote $path }}}
+      {{- end }}
 {{- end }}
+{{ include "civilhub.joined" (dict "root" $root "role" .role "key" "extraVolumes") }}
 {{- end -}}
 
 {{- define "civilhub.volumes.store" -}}
@@ -446,9 +485,9 @@ readinessProbe:
 
 {{- define "civilhub.systemFiles" -}}
 {{- if has .role (list "adapters" "test") -}}
-{{- include "civilhub.secretFiles" (dict "list" .root.Values.systems) -}}
+{{- include "civilhub.secretFiles" (dict "list" (include "civilhub.systems" .root | fromJsonArray)) -}}
 {{- else if eq .role "api" -}}
-{{- include "civilhub.secretFiles" (dict "list" .root.Values.systems "push" true) -}}
+{{- include "civilhub.secretFiles" (dict "list" (include "civilhub.systems" .root | fromJsonArray) "push" true) -}}
 {{- end -}}
 {{- end -}}
 
@@ -462,7 +501,7 @@ readinessProbe:
 
 {{/* Pods start again when a text that the chart mounts changes; they read it at the start only. */}}
 {{- define "civilhub.checksum" -}}
-{{- list (include "civilhub.configText" .) (toJson .Values.systems) (toJson .Values.partners) | join "\n" | sha256sum -}}
+{{- list (include "civilhub.configText" .) (include "civilhub.systems" .) (include "civilhub.partners" .) (include "civilhub.ownFiles" .) | join "\n" | sha256sum -}}
 {{- end -}}
 
 {{/* Whether the drop folders belong to one pod at a time. */}}
@@ -482,5 +521,12 @@ readinessProbe:
 {{- eq (int .Values.deliver.replicas) 1 -}}
 {{- else -}}
 {{- and $lake.enabled (not (has "ReadWriteMany" $lake.accessModes)) -}}
+{{- end -}}
+{{- end -}}
+
+{{/* "true" if `helm test` mounts the lake's claim. Without it, `doctor` reports the lake's tables as missing. */}}
+{{- define "civilhub.testsLake" -}}
+{{- with .Values.deliver.lake -}}
+{{- if and (or .existingClaim .enabled) (not (has "ReadWriteOncePod" .accessModes)) }}true{{ end -}}
 {{- end -}}
 {{- end -}}

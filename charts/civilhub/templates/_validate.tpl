@@ -10,16 +10,23 @@
 {{- $faults = append $faults "the name of the release begins with a digit, which Kubernetes before 1.34 refuses for a Service: choose another, or set `fullnameOverride`" -}}
 {{- end -}}
 {{- if not .Values.sandbox.enabled -}}
-{{- if not .Values.store.existingSecret.name -}}
-{{- $faults = append $faults "`store.existingSecret.name` is missing: the Secret that holds the address of PostgreSQL" -}}
+{{- $hasDatabase := include "civilhub.isBundled" (dict "root" . "server" "postgresql") -}}
+{{- $hasBroker := include "civilhub.isBundled" (dict "root" . "server" "rabbitmq") -}}
+{{- if not (or $hasDatabase .Values.store.existingSecret.name) -}}
+{{- $faults = append $faults "`store.existingSecret.name` is missing: the Secret that holds the address of PostgreSQL; or set `postgresql.enabled` for an evaluation" -}}
+{{- else if and $hasDatabase .Values.store.existingSecret.name -}}
+{{- $faults = append $faults "`postgresql.enabled` and `store.existingSecret.name` name two databases: remove one" -}}
 {{- end -}}
-{{- if and (eq .Values.rabbitmq.mode "existing") (not .Values.rabbitmq.existingSecret.name) -}}
-{{- $faults = append $faults "`rabbitmq.existingSecret.name` is missing: the Secret that holds the address of the broker; or set `rabbitmq.mode` to operator" -}}
+{{- $hasOwnBroker := or (eq .Values.rabbitmq.mode "operator") .Values.rabbitmq.existingSecret.name -}}
+{{- if not (or $hasBroker $hasOwnBroker) -}}
+{{- $faults = append $faults "`rabbitmq.existingSecret.name` is missing: the Secret that holds the address of the broker; or set `rabbitmq.mode` to operator, or `rabbitmq.enabled` for an evaluation" -}}
+{{- else if and $hasBroker $hasOwnBroker -}}
+{{- $faults = append $faults "`rabbitmq.enabled` adds a second broker beside `rabbitmq.mode` or `rabbitmq.existingSecret.name`: remove one" -}}
 {{- end -}}
-{{- if not .Values.keys.existingSecret.name -}}
+{{- if not (or $hasDatabase .Values.keys.existingSecret.name) -}}
 {{- $faults = append $faults "`keys.existingSecret.name` is missing: the Secret that holds keys.toml" -}}
 {{- end -}}
-{{- if not .Values.systems -}}
+{{- if not (or $hasDatabase .Values.systems) -}}
 {{- $faults = append $faults "`systems` is empty: name at least one legacy system, or the hub would look for all of them" -}}
 {{- end -}}
 {{- end -}}
@@ -68,7 +75,7 @@
 {{- $variables := dict -}}
 {{- range $list := list "systems" "partners" -}}
 {{- $seen := list -}}
-{{- range $index, $entry := index $.Values $list -}}
+{{- range $index, $entry := include (printf "civilhub.%s" $list) $ | fromJsonArray -}}
 {{- $where := printf "`%s[%d]` (%s)" $list $index $entry.slug -}}
 {{- if has $entry.slug $seen -}}
 {{- $faults = append $faults (printf "%s is there twice" $where) -}}
@@ -97,16 +104,11 @@
 {{- end -}}
 {{- end -}}
 {{- $image := eq .Values.partnerFiles "image" -}}
-{{- range $index, $entry := .Values.partners -}}
+{{- range $index, $entry := include "civilhub.partners" . | fromJsonArray -}}
 {{- if and $image (or $entry.file $entry.existingConfigMap) -}}
 {{- $faults = append $faults (printf "`partners[%d]` (%s): with `partnerFiles: image` the file comes from the image; leave `file` and `existingConfigMap` out" $index $entry.slug) -}}
 {{- else if and (not $image) (eq (empty $entry.file) (empty $entry.existingConfigMap)) -}}
 {{- $faults = append $faults (printf "`partners[%d]` (%s): give either `file` or `existingConfigMap`" $index $entry.slug) -}}
-{{- end -}}
-{{- range $variable, $key := ($entry.credentials | default dict).env -}}
-{{- if and (not $image) (regexMatch "(SECRET|TOKEN|KEY|PASSWORD)$" $variable) -}}
-{{- $faults = append $faults (printf "`partners[%d].credentials.env.%s` (%s): keys of partners are files: list `%s` under `credentials.files` and name it in the partner file as secret_file or token_file" $index $variable $entry.slug $key) -}}
-{{- end -}}
 {{- end -}}
 {{- end -}}
 {{- toJson $faults -}}
@@ -116,7 +118,7 @@
 {{- define "civilhub.validate.texts" -}}
 {{- $faults := list -}}
 {{- $texts := dict "configuration.file" .Values.configuration.file "rabbitmq.operator.additionalConfig" .Values.rabbitmq.operator.additionalConfig -}}
-{{- range $index, $entry := .Values.partners -}}
+{{- range $index, $entry := include "civilhub.partners" . | fromJsonArray -}}
 {{- $_ := set $texts (printf "partners[%d].file" $index) ($entry.file | default "") -}}
 {{- end -}}
 {{- range $index, $entry := .Values.systems -}}
@@ -124,6 +126,7 @@
 {{- $_ := set $texts (printf "systems[%d].adapter.files.%s" $index $name) $text -}}
 {{- end -}}
 {{- end -}}
+{{- $_ := set $texts "rabbitmq.config" .Values.rabbitmq.config -}}
 {{- $_ := set $texts "extraEnv" (toJson .Values.extraEnv) -}}
 {{- range $role := list "adapters" "router" "supervision" "deliver" "exchange" "api" -}}
 {{- $_ := set $texts (printf "%s.extraEnv" $role) (toJson (index $.Values $role | default dict).extraEnv) -}}

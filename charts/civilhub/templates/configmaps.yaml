@@ -16,12 +16,23 @@ metadata:
   {{- include "civilhub.metadata" (dict "root" . "name" (include "civilhub.named" (dict "root" . "suffix" "partners"))) | nindent 2 }}
 data:
   {{- $files := dict }}
-  {{- range .Values.partners }}
+  {{- range include "civilhub.partners" . | fromJsonArray }}
   {{- if .file }}
   {{- $_ := set $files (printf "%s.toml" .slug) .file }}
   {{- end }}
   {{- end }}
   {{- toYaml $files | nindent 2 }}
+{{- range $kind, $files := include "civilhub.ownFiles" . | fromJson }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  {{- include "civilhub.metadata" (dict "root" $ "name" (include "civilhub.named" (dict "root" $ "suffix" $kind))) | nindent 2 }}
+data:
+  {{- range $path, $text := $files }}
+  {{ replace "/" "." $path | quote }}: {{ toJson $text }}
+  {{- end }}
+{{- end }}
 {{- range .Values.systems }}
 {{- if (.adapter | default dict).files }}
 ---

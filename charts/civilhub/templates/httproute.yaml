@@ -38,6 +38,13 @@ spec:
     {{- range .paths }}
     - path: {type: PathPrefix, value: {{ . }}}
     {{- end }}
+  {{- if and (eq .service "intake") .root.Values.httpRoute.removeRequestId }}
+  filters:
+    - {type: RequestHeaderModifier, requestHeaderModifier: {remove: [X-Request-Id]}}
+  {{- end }}
+  {{- with .root.Values.httpRoute.timeout }}
+  timeouts: {request: {{ . }}}
+  {{- end }}
   backendRefs:
     - name: {{ include "civilhub.service" (dict "root" .root "suffix" .service) }}
       port: {{ ternary .root.Values.api.service.port 80 (eq .service "api") }}

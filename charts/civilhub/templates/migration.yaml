@@ -40,8 +40,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "civilhub.labels" . | nindent 8 }}
-        app.kubernetes.io/component: migrate
+        {{- include "civilhub.podLabels" (dict "root" . "component" "migrate") | nindent 8 }}
       {{- with .Values.commonAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
@@ -49,11 +48,11 @@ spec:
     spec:
       restartPolicy: Never
       serviceAccountName: {{ ternary $name (include "civilhub.serviceAccount" .) .Values.serviceAccount.create | quote }}
-      {{- include "civilhub.podSecurity" . | nindent 6 }}
+      {{- include "civilhub.podSecurity" (dict "root" $) | nindent 6 }}
       {{- include "civilhub.placement" (dict "root" .) | nindent 6 }}
       containers:
         - name: migrate
-          {{- include "civilhub.container" . | nindent 10 }}
+          {{- include "civilhub.container" (dict "root" $) | nindent 10 }}
           args: [migrate]
           env:
             {{- include "civilhub.env.store" . | nindent 12 }}

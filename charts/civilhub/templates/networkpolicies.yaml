@@ -73,7 +73,7 @@ spec:
     {{- end }}
 {{- if eq .Values.rabbitmq.mode "operator" }}
 ---
-# The broker's pods have the operator's labels: closed to all but the hub, one another, and who reads its metrics.
+# The broker's pods have the operator's labels: closed to all but the hub, one another, the operator and Prometheus.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -94,6 +94,11 @@ spec:
         - {port: 4369, protocol: TCP}
         - {port: 25672, protocol: TCP}
         - {port: 35672, endPort: 35682, protocol: TCP}
+    {{- with $policy.rabbitmqOperator }}
+    - from:
+        {{- toYaml . | nindent 8 }}
+      ports: [{port: 15672, protocol: TCP}]
+    {{- end }}
     {{- with $policy.monitoring }}
     - from:
         {{- toYaml . | nindent 8 }}
@@ -104,7 +109,7 @@ spec:
 {{- range .Values.systems }}
 {{- include "civilhub.opening" (dict "root" $ "entry" . "kind" "system" "out" (list "adapters" "test") "in" "adapters") }}
 {{- end }}
-{{- range .Values.partners }}
+{{- range include "civilhub.partners" . | fromJsonArray }}
 {{- include "civilhub.opening" (dict "root" $ "entry" . "kind" "partner" "out" (list "deliver" "exchange" "test") "in" "api") }}
 {{- end }}
 {{- end }}

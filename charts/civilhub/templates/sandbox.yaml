@@ -14,8 +14,7 @@ spec:
   template:
     metadata:
       labels:
-        {{- include "civilhub.labels" . | nindent 8 }}
-        app.kubernetes.io/component: sandbox
+        {{- include "civilhub.podLabels" (dict "root" . "component" "sandbox") | nindent 8 }}
         civilhub/metrics: "true"
       {{- with .Values.commonAnnotations }}
       annotations:
@@ -23,12 +22,12 @@ spec:
       {{- end }}
     spec:
       serviceAccountName: {{ include "civilhub.serviceAccount" . | quote }}
-      {{- include "civilhub.podSecurity" . | nindent 6 }}
+      {{- include "civilhub.podSecurity" (dict "root" $) | nindent 6 }}
       {{- include "civilhub.placement" (dict "root" .) | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.drain.gracePeriodSeconds }}
       containers:
         - name: sandbox
-          {{- include "civilhub.container" . | nindent 10 }}
+          {{- include "civilhub.container" (dict "root" $) | nindent 10 }}
           {{- with .Values.sandbox }}
           {{- if .partner }}
           args: [partner, sandbox, {{ .partner | quote }}, --public, {{ required "sandbox.publicKey is needed beside sandbox.partner" .publicKey | quote }}, --listen, {{ include "civilhub.listen" $ }}]

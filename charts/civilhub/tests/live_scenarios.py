@@ -47,6 +47,9 @@ def start(manifests: list[Manifest], where: str) -> None:
     for name, spec in pod_specs(manifests):
         # Classes belong to the cluster.
         spec = {key: value for key, value in spec.items() if key != "priorityClassName"}
+        # A StatefulSet's controller adds the volume of its claim template.
+        if name.endswith(("-postgresql", "-rabbitmq")):
+            spec["volumes"] = [*spec["volumes"], {"name": "data", "persistentVolumeClaim": {"claimName": name}}]
         create({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": spec}, where)
 
 

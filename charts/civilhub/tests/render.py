@@ -62,7 +62,7 @@ def one(manifests, kind, name):
 def pod_specs(manifests):
     """Name and pod spec of everything that runs a pod of this chart."""
     for manifest in manifests:
-        if manifest["kind"] in ("Deployment", "Job"):
+        if manifest["kind"] in ("Deployment", "StatefulSet", "Job"):
             yield manifest["metadata"]["name"], manifest["spec"]["template"]["spec"]
         if manifest["kind"] == "Pod":
             yield manifest["metadata"]["name"], manifest["spec"]

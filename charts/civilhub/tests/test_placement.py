@@ -23,7 +23,8 @@ def placed(spec):
     return {key: spec[key] for key in KEYS if key in spec}
 
 
-def pods(scenario, values):
+def pods(scenario, values, lake="ReadWriteMany"):
+    values = {**values, "deliver": {**values.get("deliver", {}), "lake": {"accessModes": [lake]}}}
     return {name.removeprefix("hub-civilhub-"): spec for name, spec in pod_specs(render(scenario, values=json.dumps(values)))}
 
 
@@ -55,6 +56,12 @@ class Hub(unittest.TestCase):
     def test_without_common_values_only_roles_with_their_own_are_placed(self):
         found = pods("minimal", {"router": placement("own")})
         self.assertEqual([name for name, spec in found.items() if placed(spec)], ["router"])
+
+    def test_helm_test_runs_on_the_node_that_mounts_the_lake(self):
+        test = pods("minimal", {"deliver": placement("own")}, "ReadWriteOnce")["test"]
+        (term,) = test["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
+        self.assertEqual(term["labelSelector"]["matchLabels"]["app.kubernetes.io/component"], "deliver")
+        self.assertEqual(test["tolerations"], placement("own")["tolerations"])
 
 
 class Broker(unittest.TestCase):

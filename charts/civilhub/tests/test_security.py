@@ -1,10 +1,11 @@
 """What the restricted profile asks, and where secrets may be."""
 
+import base64
 import json
 import re
 import unittest
 
-from render import CHART, ROLES, SCENARIOS, SOURCES, container, containers, of_kind, one, pod_specs, refused, render, run
+from render import ROLES, SCENARIOS, SOURCES, container, containers, of_kind, one, pod_specs, refused, render, run
 
 PASSWORD_IN_ADDRESS = re.compile(r"[a-z][a-z0-9+]*://[^\s/:@\"']*:(?!\$\()[^\s/@\"']+@")
 KEY = re.compile(r"wh(?:sec|sk)_[A-Za-z0-9+/=]{16,}|PRIVATE KEY|\b[0-9a-f]{64}\b")
@@ -54,7 +55,7 @@ class Restricted(unittest.TestCase):
 
 class Secrets(unittest.TestCase):
     def test_no_secret_in_any_manifest(self):
-        for scenario in SCENARIOS:
+        for scenario in set(SCENARIOS) - {"quick-start"}:
             text = run(scenario).stdout
             with self.subTest(scenario=scenario):
                 self.assertEqual(of_kind(render(scenario), "Secret"), {})
@@ -63,9 +64,11 @@ class Secrets(unittest.TestCase):
                 bare = re.sub(r"sha256:[0-9a-f]{64}|checksum/configuration: [0-9a-f]{64}", "", text)
                 self.assertEqual(KEY.findall(bare), [])
 
-    def test_no_template_makes_a_secret(self):
-        for path in (CHART / "templates").rglob("*.yaml"):
-            self.assertNotRegex(path.read_text(), r"kind: Secret\b", path.name)
+    def test_the_quick_start_has_secrets_only_in_its_secret(self):
+        (secret,) = of_kind(render("quick-start"), "Secret").values()
+        self.assertEqual(secret["metadata"]["annotations"]["helm.sh/resource-policy"], "keep")
+        text = run("quick-start").stdout
+        self.assertFalse([key for key, value in secret["data"].items() if base64.b64decode(value).decode() in text])
 
     def test_keys_are_files(self):
         manifests = render("production")
@@ -79,12 +82,6 @@ class Secrets(unittest.TestCase):
             self.assertFalse([name for name in names if name.startswith("BANK_") or name.startswith("INTERNET_PLUS")])
             paths = [item["path"] for source in volumes["partner-secrets"]["projected"]["sources"] for item in source["secret"]["items"]]
             self.assertEqual(paths, ["bank-jlbank/signing", "internet-plus/token"])
-
-    def test_keys_of_partners_are_refused_as_variables(self):
-        values = "partners: [{slug: a, file: 'slug = \"a\"', credentials: {existingSecret: s, env: {A_SECRET: k, A_URL: u}}}]"
-        told = refused("minimal", values=values)
-        self.assertIn("A_SECRET", told)
-        self.assertNotIn("A_URL", told)
 
     def test_only_adapters_and_pushing_see_the_credentials_of_systems(self):
         manifests = render("production")

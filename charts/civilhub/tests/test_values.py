@@ -8,7 +8,7 @@ from render import CHART, SCENARIOS, helm, of_kind, parse, refused, render
 
 VALUES = yaml.safe_load((CHART / "values.yaml").read_text())
 SCHEMA = json.loads((CHART / "values.schema.json").read_text())
-FREE = ("global", "extra", "annotations", "Annotations")
+FREE = ("global", "podSecurityContext", "securityContext", "extra", "annotations", "Annotations")
 
 
 def resolved(schema):

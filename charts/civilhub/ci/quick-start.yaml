@@ -1,0 +1,3 @@
+# An evaluation hub with its own database and broker.
+postgresql: {enabled: true}
+rabbitmq: {enabled: true}
