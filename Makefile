@@ -20,6 +20,9 @@ help: ## List the targets
 demo: ## Run the whole province in one process
 	cargo run -- demo
 
+local-hub: ## Run each role as a local process, with RabbitMQ and PostgreSQL
+	scripts/servers/local_hub.sh
+
 test: ## Run the whole suite against private servers
 	scripts/test.sh
 

@@ -107,6 +107,16 @@ step "every scenario before a real API server, and a rollback there"
 scripts/chart/chart_server.sh "$tools" "$python" -m unittest discover --pattern 'live_*.py' \
   --start-directory "$chart/tests" --top-level-directory "$chart/tests"
 
+if command -v micromamba >/dev/null; then
+  step "compose.yaml"
+  compose=$tools/compose/bin/docker-compose
+  [ -x "$compose" ] || micromamba create -y -q -p "$tools/compose" -c conda-forge docker-compose >&2
+  "$compose" --profile '*' config --quiet
+fi
+
+step "the roles of compose.yaml as local processes"
+CIVILHUB__HTTP__LISTEN=127.0.0.1:0 scripts/servers/local_hub.sh --once
+
 step "the package holds what is needed and no more"
 package=$(mktemp -d)
 "$HELM" package --destination "$package" "$chart" >/dev/null
