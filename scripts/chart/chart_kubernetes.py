@@ -40,8 +40,13 @@ def render(case):
     scenario, version = case
     text = helm(os.environ.get("HELM", "helm"), scenario, version)
     second = os.environ.get("HELM3")
-    same = not second or manifests(helm(second, scenario, version)) == manifests(text)
+    same = not second or comparable(helm(second, scenario, version)) == comparable(text)
     return scenario.stem, version, text, same
+
+
+def comparable(text):
+    """The manifests without the values of Secrets, which are random."""
+    return [{**manifest, "data": sorted(manifest["data"])} if manifest["kind"] == "Secret" else manifest for manifest in manifests(text)]
 
 
 def manifests(text):

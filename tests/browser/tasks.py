@@ -133,6 +133,7 @@ class Tasks:
         page.get_by_role("button", name="查看", exact=True).click()
         page.wait_for_url(re.compile("rule="))
         boxes = rows_of(page, "监管预警（按期限）").get_by_role("checkbox")
+        eventually("two requests are escalated", lambda: page.reload() and boxes.count() >= 2)
         chosen = {boxes.nth(at).get_attribute("name").removeprefix("row.") for at in range(2)}
         for at in range(2):
             boxes.nth(at).check()

@@ -32,7 +32,7 @@ def setUpModule() -> None:
 
 def run(*command: str | Path, env: dict[str, str] | None = None, cwd: Path | None = None) -> str:
     done = subprocess.run(command, env=env, cwd=cwd, capture_output=True, text=True, timeout=300, check=False)
-    assert done.returncode == 0, (command, done.stdout[:3000], done.stderr[-3000:])
+    assert done.returncode == 0, (command, done.stdout, done.stderr[-3000:])
     return done.stdout
 
 
@@ -132,7 +132,9 @@ class QuickStart(unittest.TestCase):
         """Runs a pod's init containers, starts its role, and returns the role's variables."""
         root = self.folder / pod.role
         chart_pod.lay_out(pod, root, SOURCES)
-        (root / chart_pod.SECRETS[1:] / "keys/keys.toml").write_text(secrets(self.where)["keys.toml"])
+        keys = root / chart_pod.SECRETS[1:] / "keys/keys.toml"
+        keys.write_text(secrets(self.where)["keys.toml"])
+        keys.chmod(pod.volumes["keys"]["secret"]["defaultMode"])
         home = root / chart_pod.SHARE[1:]
         for step in one(self.manifests, "Deployment", pod.name)["spec"]["template"]["spec"]["initContainers"]:
             run(BINARY, *step["args"], env=chart_pod.moved(self.variables(step), root), cwd=home)
