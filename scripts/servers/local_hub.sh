@@ -32,8 +32,11 @@ check_processes() {
   done
 }
 
-# Succeeds if every system has records, and none of them is in flight.
+# Succeeds if every file has been read, every system has records, and none of them is in flight.
 is_delivered() {
+  for system in ${CIVILHUB__HUB__SYSTEMS//,/ }; do
+    [ -z "$(find "$CIVILHUB__HUB__DATA/inbox/$system" -maxdepth 1 -type f)" ] || return 1
+  done
   "$CIVILHUB_BIN" books -o json 2>/dev/null | python3 -c '
 import json, os, sys
 rows = json.load(sys.stdin)["rows"]
