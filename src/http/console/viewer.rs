@@ -42,7 +42,7 @@ pub(super) struct Viewer {
     pub display_names: Arc<BTreeMap<String, String>>,
     /// The message about the user's last action, or empty.
     pub flash: String,
-    /// The form of this page that the user has just submitted in vain.
+    /// The form on this page that the user just submitted, if it was rejected.
     pub rejected_form: Option<Arc<RejectedForm>>,
     /// The reason for which this page is unmasked. The page must write the access to the audit log.
     pub unmask_reason: Option<String>,
