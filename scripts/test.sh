@@ -4,12 +4,12 @@ set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 cd "$here/.."
 
-# The sources through ODBC are tested with Debian's drivers; the library must be here to link. The client of
-# docs/partners.md is a program in Python. A test that had to install its server itself would wait for the browser's packages.
-"$here/common/install.sh" unixodbc-dev odbc-postgresql odbc-mariadb openssh-server python3-cryptography sqlite3 curl xz-utils \
+# The tests use Debian's ODBC drivers, SoftHSM, rsyslog and other third-party programs.
+# A test that had to install its server itself would wait for the browser's packages.
+"$here/common/install.sh" softhsm2 opensc rsyslog rsyslog-gnutls odbc-postgresql odbc-mariadb openssh-server python3-cryptography sqlite3 curl xz-utils \
   prometheus libfaketime pgbouncer make libssl-dev zlib1g-dev kcat vsftpd libreoffice-calc-nogui
 # Compiling first: no server should wait for it.
-runner=("$here/ci/nextest.sh" run --workspace --features odbc,kafka,faults)
+runner=("$here/ci/nextest.sh" run --workspace --features kafka,faults)
 "${runner[@]}" --no-run
 
 # Servers and tests write some 7 GB in half a million files, which a disk takes half a minute to remove. Long forms, and what measures

@@ -7,4 +7,4 @@ optimised=()
 for crate in src/*/Cargo.toml; do
   optimised+=(--config "profile.test.package.$(sed -n 's/^name = //p' "$crate").opt-level=3")
 done
-CIVILHUB_LONG=1 scripts/ci/nextest.sh run "${optimised[@]}" --package civilhub --test it --features odbc,kafka,faults --retries 0 --no-capture live_records_go_before
+CIVILHUB_LONG=1 scripts/ci/nextest.sh run "${optimised[@]}" --package civilhub --test it --features kafka,faults --retries 0 --no-capture live_records_go_before

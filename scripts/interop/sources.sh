@@ -11,7 +11,7 @@ cd "$here/../.."
 command -v micromamba >/dev/null || { echo "sources.sh: micromamba is not installed" >&2; exit 1; }
 wanted=("$@")
 [ $# -gt 0 ] || wanted=(mysql=5.7 mysql-server=8.0 mysql-server=8.4 mysql-server=9 postgresql=9.5 postgresql=18)
-tests=("$here/../ci/nextest.sh" run --workspace --features odbc,kafka,faults)
+tests=("$here/../ci/nextest.sh" run --workspace --features kafka,faults)
 "$here/../common/install.sh" make libssl-dev zlib1g-dev unixodbc-dev odbc-postgresql odbc-mariadb postgresql
 "${tests[@]}" --no-run
 

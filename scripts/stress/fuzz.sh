@@ -16,7 +16,7 @@ cargo fuzz --version >/dev/null 2>&1 || cargo install cargo-fuzz --locked
 
 # The seeds are made from the samples of the adapters, by the build of `make test`.
 scripts/common/install.sh make libssl-dev zlib1g-dev unixodbc-dev
-CIVILHUB_FUZZ_CORPUS=$PWD/fuzz/corpus cargo test --quiet --workspace --features odbc,kafka,faults --test it -- fuzz::seeds_are_written
+CIVILHUB_FUZZ_CORPUS=$PWD/fuzz/corpus cargo test --quiet --workspace --features kafka,faults --test it -- fuzz::seeds_are_written
 
 targets=("$@")
 if [ ${#targets[@]} -eq 0 ]; then

@@ -85,7 +85,6 @@ async fn sqlite() {
     table_conforms(format!("sqlite://{}/front.db", dir.path().display())).await;
 }
 
-#[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn odbc() {
     let native = Postgres::database().await;

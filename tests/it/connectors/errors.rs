@@ -80,7 +80,6 @@ async fn server_outside_the_allowed_networks_gets_nothing() {
     assert_eq!(select(&url, ["count(*)"], "pg_tables WHERE schemaname = 'public'").await, [["0"]]);
 }
 
-#[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn odbc_server_must_be_in_the_allowed_networks() {
     let site = site_with_table("odbc:Driver={PostgreSQL Unicode};Server=127.0.0.1;Port=1").await;

@@ -45,7 +45,6 @@ async fn rereads_a_table(db: Db) {
     read_again(db, &pool, &format!("url = '{url}'")).await;
 }
 
-#[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn rereads_a_table_over_odbc() {
     let url = crate::support::postgres::Postgres::database().await;

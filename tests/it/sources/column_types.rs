@@ -43,7 +43,6 @@ async fn children_are_found_whatever_the_types_of_the_two_columns() {
         (Driver::MariaDb, ["VARBINARY(9)", "VARCHAR(9)"], ["F1", "F1"]),
         (Driver::MariaDb, ["VARCHAR(9)", "VARBINARY(9)"], ["F1", "F1"]),
         (Driver::MariaDb, ["ENUM('F2', 'F1')", "ENUM('F1', 'F2')"], ["F1", "F1"]),
-        #[cfg(feature = "odbc")]
         (Driver::OdbcGeneric, ["CHAR(6)", "VARCHAR(9)"], ["F1", "F1"]),
     ] {
         let fixture = Fixture::new().await;

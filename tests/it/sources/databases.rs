@@ -17,12 +17,9 @@ pub enum Driver {
     Sqlite,
     Postgres,
     MariaDb,
-    #[cfg(feature = "odbc")]
     OdbcPostgres,
-    #[cfg(feature = "odbc")]
     OdbcMariaDb,
     /// The generic dialect: standard SQL and the driver's metadata only.
-    #[cfg(feature = "odbc")]
     OdbcGeneric,
 }
 
@@ -115,9 +112,7 @@ impl Driver {
             Self::Sqlite => Server::Sqlite,
             Self::Postgres => Server::Postgres,
             Self::MariaDb => Server::MariaDb,
-            #[cfg(feature = "odbc")]
             Self::OdbcPostgres | Self::OdbcGeneric => Server::Postgres,
-            #[cfg(feature = "odbc")]
             Self::OdbcMariaDb => Server::MariaDb,
         }
     }
@@ -125,17 +120,13 @@ impl Driver {
     fn source(self, url: &str) -> String {
         match self {
             Self::Sqlite | Self::Postgres | Self::MariaDb => format!("url = '{url}'"),
-            #[cfg(feature = "odbc")]
             Self::OdbcPostgres => odbc("PostgreSQL Unicode", "postgres", url),
-            #[cfg(feature = "odbc")]
             Self::OdbcMariaDb => odbc("MariaDB Unicode", "mysql", url),
-            #[cfg(feature = "odbc")]
             Self::OdbcGeneric => odbc("PostgreSQL Unicode", "generic", url),
         }
     }
 }
 
-#[cfg(feature = "odbc")]
 pub fn odbc(driver: &str, dialect: &str, url: &str) -> String {
     let url = url::Url::parse(url).unwrap();
     let database = url.path().trim_start_matches('/');
@@ -360,11 +351,8 @@ suite! {
     sqlite: Sqlite;
     postgres: Postgres;
     mariadb: MariaDb;
-    #[cfg(feature = "odbc")]
     odbc_postgres: OdbcPostgres;
-    #[cfg(feature = "odbc")]
     odbc_mariadb: OdbcMariaDb;
-    #[cfg(feature = "odbc")]
     odbc_generic: OdbcGeneric;
 }
 
@@ -402,7 +390,6 @@ async fn rejected_database_login_backs_off() {
         (Driver::MariaDb, Some("ACCOUNT LOCK")),
         // A user without access to the database.
         (Driver::MariaDb, Some("")),
-        #[cfg(feature = "odbc")]
         (Driver::OdbcMariaDb, None),
     ] {
         let (fixture, user) = (Fixture::new().await, unique("late"));
@@ -424,7 +411,6 @@ async fn rejected_database_login_backs_off() {
     }
 }
 
-#[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn odbc_errors_do_not_contain_the_password() {
     let fixture = Fixture::new().await;
@@ -444,7 +430,6 @@ async fn odbc_errors_do_not_contain_the_password() {
     assert!(fixture.open("kind = 'sql'\nurl = 'odbc:x'\ndialect = 'orcale'", OBJECT).is_err());
 }
 
-#[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn oversized_value_rejects_only_its_row() {
     for driver in [Driver::OdbcPostgres, Driver::OdbcMariaDb] {
@@ -460,14 +445,4 @@ async fn oversized_value_rejects_only_its_row() {
         assert_eq!((rows.len(), faults.len()), (2, 1), "{driver:?} {faults:?}");
         assert_eq!(faults[0].code, formats::ROW_TOO_LONG);
     }
-}
-
-#[cfg(not(feature = "odbc"))]
-#[tokio::test]
-async fn build_without_odbc_names_the_missing_feature() {
-    let fixture = Place::new().await;
-    let mut reader = fixture.open("kind = 'sql'\nurl = 'odbc:dibao'\ndialect = 'oracle'", OBJECT).unwrap();
-    let error = reader.read(&Position::default(), 1).await.unwrap_err();
-    std::assert_matches!(&error, Error::Refused(fault) if fault.code == sources::sql::ODBC_MISSING, "{error}");
-    assert!(error.to_string().contains("--features odbc"), "{error}");
 }

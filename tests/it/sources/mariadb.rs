@@ -18,7 +18,6 @@ async fn geometry_columns_are_read_as_hex_bytes() {
 }
 
 /// This happens when `wait_timeout` is shorter than the poll interval.
-#[cfg(feature = "odbc")]
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_closed_by_the_server_does_not_fail_a_poll() {
     let fixture = Fixture::new().await;

@@ -22,13 +22,11 @@ enum Location {
     Server(Address),
     /// The URL of a SQLite file.
     File(String),
-    #[cfg(feature = "odbc")]
     Odbc(secrecy::SecretString, Address),
 }
 
 pub(super) enum Connection {
     Native(AnyConnection, Dialect),
-    #[cfg(feature = "odbc")]
     Odbc(super::odbc::OdbcConnection),
 }
 
@@ -36,7 +34,6 @@ impl Database {
     pub fn new(server: &Server, settings: &Sql) -> Result<Self, Fault> {
         let (dialect, url) = (Dialect::of(server, settings)?, server.url.expose_secret());
         let location = match url.strip_prefix("odbc:") {
-            #[cfg(feature = "odbc")]
             Some(text) => {
                 let password =
                     server.password.as_ref().map(|password| odbc_api::escape_attribute_value(password.expose_secret()));
@@ -47,8 +44,6 @@ impl Database {
                     super::odbc::address(server, text)?,
                 )
             }
-            #[cfg(not(feature = "odbc"))]
-            Some(_) => return Err(crate::missing_feature("odbc")),
             None if dialect == Dialect::Sqlite => {
                 Location::File(if url.contains('?') { url.to_owned() } else { format!("{url}?mode=rwc") })
             }
@@ -64,7 +59,6 @@ impl Database {
                 urls::multi_host::for_client(address.url().as_str())
             }
             Location::File(url) => url.clone(),
-            #[cfg(feature = "odbc")]
             Location::Odbc(text, address) => {
                 address.check().await?;
                 return super::odbc::OdbcConnection::open(text.clone()).await.map(Connection::Odbc);
@@ -111,7 +105,6 @@ impl Connection {
             Self::Native(connection, _) => {
                 connection.execute(sqlx::raw_sql(AssertSqlSafe(sql))).await.map(drop).map_err(|error| classify(&error))
             }
-            #[cfg(feature = "odbc")]
             Self::Odbc(connection) => connection.query(sql, Vec::new(), false).await.map(drop),
         }
     }
@@ -139,7 +132,6 @@ impl Connection {
                     .collect::<Result<_, sqlx::Error>>()
                     .map_err(|error| classify(&error))
             }
-            #[cfg(feature = "odbc")]
             Self::Odbc(connection) => connection.query(sql, parameters, sql.starts_with("SELECT")).await,
         }
     }
@@ -148,7 +140,6 @@ impl Connection {
         match self {
             Self::Native(_, Dialect::Sqlite) => self.run("BEGIN IMMEDIATE").await,
             Self::Native(..) => self.run("START TRANSACTION").await,
-            #[cfg(feature = "odbc")]
             Self::Odbc(connection) => connection.begin().await,
         }
     }
@@ -157,7 +148,6 @@ impl Connection {
     pub async fn end(&mut self, commit: bool) -> Result<(), Fault> {
         match self {
             Self::Native(..) => self.run(if commit { "COMMIT" } else { "ROLLBACK" }).await,
-            #[cfg(feature = "odbc")]
             Self::Odbc(connection) => connection.end(commit).await,
         }
     }

@@ -6,7 +6,6 @@
 
 mod connection;
 mod dialect;
-#[cfg(feature = "odbc")]
 mod odbc;
 mod table;
 mod writer;

@@ -86,6 +86,7 @@ async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T, odbc_api::
         // PostgreSQL's driver reports a wrong password as a failed connection.
         odbc_api::Error::Diagnostics { record, .. } if record.to_string().contains("authentication failed") => login_rejected(),
         odbc_api::Error::Diagnostics { record, .. } => of_sql_state(record.state.as_str()),
+        odbc_api::Error::FailedAllocatingEnvironment => unavailable("unixODBC is not installed"),
         _ => unavailable("the ODBC driver failed"),
     };
     let result = tokio::task::spawn_blocking(move || work().map_err(classify)).await;

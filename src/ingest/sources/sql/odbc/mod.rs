@@ -3,28 +3,23 @@
 //! A driver is blocking foreign code, so it runs on a dedicated thread that owns the connection. A call that hangs is
 //! abandoned with its thread, and the number of such threads is limited.
 //!
-//! The Cargo feature `odbc` enables this and links the system library unixODBC. Without it, options are still validated and
-//! reading fails with an explanation.
+//! The system's unixODBC is loaded when the first connection opens, so the hub starts without it.
 
-use std::sync::Arc;
-#[cfg(feature = "odbc")]
 use std::sync::{
-    Mutex, PoisonError,
+    Arc, Mutex, PoisonError,
     atomic::{AtomicUsize, Ordering},
 };
 
 use super::{dialect::Dialect, query::Query, table::QueryResult};
 use crate::Error;
-#[cfg(feature = "odbc")]
 use crate::login_backoff::Account;
 use errors::{Code, Fault};
 use formats::options;
 use mapping::data::PackedStrings;
 
-#[cfg(feature = "odbc")]
 mod worker;
 
-/// The binary was built without ODBC.
+/// The ODBC driver manager, unixODBC, is not installed.
 pub const ODBC_MISSING: Code = Code::new(3500);
 /// The ODBC driver or data source is not there or cannot be loaded.
 pub const ODBC_DRIVER: Code = Code::new(3501);
@@ -32,34 +27,24 @@ pub const ODBC_DRIVER: Code = Code::new(3501);
 pub const ODBC_HANGS: Code = Code::new(3502);
 
 /// Maximum number of threads that may hang in a driver at once.
-#[cfg(feature = "odbc")]
 const MAX_HUNG_THREADS: usize = 4;
 
 /// One ODBC data source. Clones share its worker thread.
 #[derive(Clone)]
 pub struct Odbc {
-    #[cfg_attr(not(feature = "odbc"), allow(dead_code, reason = "read by the worker alone"))]
-    login: Arc<worker_login::Login>,
-    #[cfg(feature = "odbc")]
+    login: Arc<Login>,
     worker: Arc<Mutex<Option<worker::Worker>>>,
-    #[cfg(feature = "odbc")]
     hanging: Arc<AtomicUsize>,
-    #[cfg(feature = "odbc")]
     account: Account,
 }
 
-mod worker_login {
-    use super::Dialect;
-
-    /// The connection string and SQL dialect of a data source.
-    #[cfg_attr(not(feature = "odbc"), allow(dead_code, reason = "read by the worker alone"))]
-    pub struct Login {
-        /// The connection string. It may contain a password and must never be shown.
-        pub text: String,
-        pub dialect: Dialect,
-        /// Whether the dialect is detected from the driver.
-        pub detects_dialect: bool,
-    }
+/// The connection string and SQL dialect of a data source.
+struct Login {
+    /// The connection string. It may contain a password and must never be shown.
+    text: String,
+    dialect: Dialect,
+    /// Whether the dialect is detected from the driver.
+    detects_dialect: bool,
 }
 
 impl Odbc {
@@ -74,47 +59,20 @@ impl Odbc {
         // Always end with `;`. Some drivers (MariaDB Connector/ODBC 3.1) read past the end of an empty or final value.
         let text = format!("{};", text.trim_end_matches(';'));
         Ok(Self {
-            #[cfg(feature = "odbc")]
             account: Account::new(user(&text), &[text.as_str()], |fault| fault.code == super::driver::LOGIN_REFUSED),
-            login: Arc::new(worker_login::Login { text, dialect, detects_dialect }),
-            #[cfg(feature = "odbc")]
+            login: Arc::new(Login { text, dialect, detects_dialect }),
             worker: Arc::default(),
-            #[cfg(feature = "odbc")]
             hanging: Arc::default(),
         })
     }
 }
 
 /// Returns the `UID` of a connection string. It is empty if the DSN supplies the user.
-#[cfg(feature = "odbc")]
 fn user(text: &str) -> &str {
     let mut pairs = text.split(';').filter_map(|pair| pair.split_once('='));
     pairs.find(|(name, _)| name.trim().eq_ignore_ascii_case("uid")).map_or("", |(_, user)| user.trim())
 }
 
-#[cfg(not(feature = "odbc"))]
-#[allow(clippy::unused_async, reason = "the same form as with ODBC")]
-impl Odbc {
-    pub async fn fetch(&self, _: Query, _: usize) -> Result<QueryResult, Error> {
-        Err(missing())
-    }
-
-    pub async fn columns(&self, _: &str, _: Option<&str>) -> Result<Vec<PackedStrings>, Error> {
-        Err(missing())
-    }
-
-    pub async fn name(&self) -> Result<String, Error> {
-        Err(missing())
-    }
-}
-
-#[cfg(not(feature = "odbc"))]
-fn missing() -> Error {
-    let fault = Fault::new(ODBC_MISSING, "this binary was built without ODBC support");
-    Error::Refused(fault.hint("install `unixodbc-dev` and build with `cargo build --features odbc`"))
-}
-
-#[cfg(feature = "odbc")]
 impl Odbc {
     /// Runs a query, and reads its `columns` columns as text.
     pub async fn fetch(&self, query: Query, columns: usize) -> Result<QueryResult, Error> {

@@ -15,7 +15,7 @@ use odbc_api::{
     parameter::{VarWCharArray, VarWCharBox},
 };
 
-use super::{ODBC_DRIVER, worker_login::Login};
+use super::{Login, ODBC_DRIVER, ODBC_MISSING};
 use crate::{
     BATCH_BYTES, Error, REFUSED,
     sql::{
@@ -124,7 +124,10 @@ fn connected<'c>(slot: &'c mut Option<Connection<'static>>, login: &Login) -> Re
     if slot.is_none() {
         let limit = u32::try_from(CONNECT_TIMEOUT.as_secs()).ok();
         let options = ConnectionOptions { login_timeout_sec: limit, ..ConnectionOptions::default() };
-        let environment = environment().map_err(|error| classify(&error))?;
+        let environment = environment().map_err(|_| {
+            let fault = Fault::new(ODBC_MISSING, "the ODBC driver manager `libodbc.so.2` cannot be loaded");
+            Error::Refused(fault.hint("install unixODBC and the database's driver, or use the `-odbc` image"))
+        })?;
         let connection =
             environment.connect_with_connection_string(&login.text, options).map_err(|error| classify_connect_error(&error))?;
         let detected = if login.detects_dialect { Dialect::from_product_name(&name(&connection)?) } else { None };
