@@ -9,7 +9,7 @@ use std::{
 
 use super::output;
 use errors::{Code, Fault};
-use settings::DEFAULTS;
+use settings::{DEFAULTS, Suite};
 
 /// A file could not be written, or already exists.
 pub(super) const NOT_WRITTEN: Code = Code::new(1043);
@@ -23,10 +23,13 @@ pub(super) struct Args {
     /// over newer built-in versions.
     #[arg(long)]
     all: bool,
+    /// The cipher for stored data and encrypted fields: `aes` or `sm4`.
+    #[arg(long, default_value_t)]
+    suite: Suite,
 }
 
 pub(super) fn run(args: &Args) -> anyhow::Result<ExitCode> {
-    let mut files = vec![(PathBuf::from("civilhub.toml"), settings().into_bytes())];
+    let mut files = vec![(PathBuf::from("civilhub.toml"), settings(args.suite).into_bytes())];
     for (name, content) in assets::FILES {
         let partner = name.strip_prefix("config/partners/");
         if partner.is_some() || args.all {
@@ -67,10 +70,11 @@ fn write(file: &Path, content: &[u8]) -> std::io::Result<()> {
 }
 
 /// Returns the default configuration with every setting commented out, so that unchanged settings follow the binary's
-/// defaults.
-fn settings() -> String {
+/// defaults. Only a `suite` other than the default is set.
+fn settings(suite: Suite) -> String {
     let line = |line: &str| if line.is_empty() || line.starts_with(['#', '[']) { line.to_owned() } else { format!("# {line}") };
-    DEFAULTS.lines().map(line).collect::<Vec<_>>().join("\n") + "\n"
+    let text = DEFAULTS.lines().map(line).collect::<Vec<_>>().join("\n") + "\n";
+    if suite == Suite::default() { text } else { text.replace("# suite = \"aes\"", &format!("suite = \"{suite}\"")) }
 }
 
 #[cfg(test)]
@@ -82,10 +86,11 @@ mod tests {
     #[test]
     fn init_writes_a_valid_configuration_and_never_overwrites() {
         let dir = tempfile::tempdir().unwrap();
-        let args = Args { dir: dir.path().join("hub"), all: true };
+        let args = Args { dir: dir.path().join("hub"), all: true, suite: Suite::Sm4 };
         assert_eq!(run(&args).unwrap(), ExitCode::SUCCESS);
         let config = Config::load(Some(&args.dir.join("civilhub.toml")), None).unwrap();
         assert_eq!((config.bus.partitions, config.console.separate_duties), (2, true));
+        assert_eq!(config.keys.suite, Suite::Sm4);
         let year = Some(std::time::Duration::from_secs(400 * 86_400));
         let retention = config.retention;
         assert_eq!([retention.ledger, retention.receipts, retention.dead_letters, retention.files], [year; 4]);

@@ -1,8 +1,9 @@
-//! `civilhub keys rotate`: rotates the encryption and signing keys while the hub keeps running.
+//! `civilhub keys`: rotates the encryption and signing keys while the hub keeps running, and wraps the key file.
 
 use std::{
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::Arc,
 };
 
 use serde_json::json;
@@ -10,11 +11,17 @@ use serde_json::json;
 use super::{Global, control::user, load_checked_keys, output};
 use crate::repository;
 use control::reseal::{self, NOT_ROTATED};
+use crypto::pkcs11::DeviceKey;
 use db::{Store, process};
-use errors::Fault;
+use errors::{Fault, Faults};
 use identity::index::{IdentityKeys, keys::PURPOSES};
 use ledger::actor::Actor;
-use settings::keys::{BAD_KEYS, Keys};
+use model::agreements::{masking::Form, partner::Partner};
+use runtime::HubDefinitions;
+use settings::{
+    Config, Suite,
+    keys::{BAD_KEYS, Keys},
+};
 
 /// Milliseconds without a heartbeat after which a process counts as gone. Before that, it may just be stalled.
 const GONE_MS: i64 = 300_000;
@@ -35,11 +42,73 @@ enum Command {
         /// Write the new key file here instead, for example if `keys.file` is a mounted secret.
         #[arg(long, value_name = "FILE")]
         out: Option<PathBuf>,
+        /// Change the cipher to `aes` or `sm4`. Default: keep it.
+        #[arg(long, conflicts_with = "finish")]
+        suite: Option<Suite>,
+    },
+    /// Encrypt the key file with an AES key in a PKCS#11 device. The PIN is read from CIVILHUB_PKCS11_PIN.
+    Wrap {
+        /// The device's PKCS#11 library.
+        #[arg(long, value_name = "FILE")]
+        module: PathBuf,
+        /// The label of the token.
+        #[arg(long)]
+        token: String,
+        /// The label of the key.
+        #[arg(long)]
+        key: String,
+        /// Write the wrapped file here instead of replacing the key file.
+        #[arg(long, value_name = "FILE")]
+        out: Option<PathBuf>,
+    },
+    /// Write an unencrypted copy of a wrapped key file, for an offline backup or to stop using the device.
+    Unwrap {
+        /// The file to write.
+        #[arg(long, value_name = "FILE")]
+        out: PathBuf,
     },
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let Command::Rotate { finish, out } = args.command;
+    match args.command {
+        Command::Rotate { finish, out, suite } => return Box::pin(rotate(global, finish, out, suite)).await,
+        Command::Wrap { module, token, key, out } => {
+            let config = global.config()?;
+            let wrapping = Some(Arc::new(DeviceKey { module, token, key }));
+            let out = out.unwrap_or_else(|| config.key_file());
+            Keys { wrapping, ..Keys::load(&config.key_file())? }.replace(&out)?;
+            output::say!("{}: wrapped. Every process now needs the device and its PIN", out.display());
+        }
+        Command::Unwrap { out } => {
+            Keys { wrapping: None, ..Keys::load(&global.config()?.key_file())? }.replace(&out)?;
+            output::say!("{}: contains the keys in plain text", out.display());
+        }
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Rejects a rotation that would change the cipher of a partner's `encrypted` fields, because that partner could no longer
+/// decrypt its deliveries.
+fn check_partner_ciphers(config: &Config, current: &Keys, next: &Keys) -> Result<(), Faults> {
+    let suite = current.encryption.suite();
+    if suite == next.encryption.suite() {
+        return Ok(());
+    }
+    let before = HubDefinitions::of_partners(config, current).map_err(Faults)?.agreements;
+    let after = HubDefinitions::of_partners(config, next).map_err(Faults)?.agreements;
+    let is_affected = |partner: &&Partner| {
+        partner.agreements.iter().flat_map(|agreement| agreement.fields.values()).any(|form| *form == Form::Encrypted)
+            && after.partner(&partner.slug).is_some_and(|changed| changed.cipher != partner.cipher)
+    };
+    let error = |partner: &Partner| {
+        Fault::new(NOT_ROTATED, format!("partner `{}` receives encrypted fields and would need a new data key", partner.slug))
+            .hint(format!("add `cipher = \"{suite}\"` at the top of its file, and change that line when the partner is ready"))
+    };
+    let errors: Vec<Fault> = before.partners().iter().filter(is_affected).map(error).collect();
+    if errors.is_empty() { Ok(()) } else { Err(Faults(errors)) }
+}
+
+async fn rotate(global: &Global, finish: bool, out: Option<PathBuf>, suite: Option<Suite>) -> anyhow::Result<ExitCode> {
     let (config, store) = global.store().await?;
     let file = config.key_file();
     // Check that the keys match the database. The new file is copied to every machine, so deriving it from the wrong file
@@ -52,7 +121,9 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
                 Fault::new(NOT_ROTATED, "a key rotation was started and is not finished").in_file(file.display().to_string());
             return Err(fault.hint("restart all processes, then run `civilhub keys rotate --finish`").into());
         }
-        keys.next()?.replace(&out)?;
+        let next = suite.map_or_else(|| keys.next(), |suite| keys.next_with(suite))?;
+        check_partner_ciphers(&config, &keys, &next)?;
+        next.replace(&out)?;
         output::say!(
             "{}: new encryption and signing keys. Copy the file to every machine and to your key backup, restart all \
              processes one by one, then run `civilhub keys rotate --finish`",
@@ -135,9 +206,9 @@ mod tests {
         let global = Global { config: None, data: Some(dir.path().to_owned()) };
         let config = global.config().unwrap();
         let store = Box::pin(Store::scratch(dir.path())).await.unwrap();
-        let new = Keys::load_or_create(&config.key_file()).unwrap().next().unwrap();
+        let new = Keys::load_or_create(&config.key_file(), Suite::Aes).unwrap().next().unwrap();
         IdentityKeys::of(&new).begin_rotation(&store).await.unwrap();
-        let args = Args { command: Command::Rotate { finish: false, out: None } };
+        let args = Args { command: Command::Rotate { finish: false, out: None, suite: None } };
         let error = Box::pin(run(&global, args)).await.unwrap_err();
         assert_eq!(error.downcast_ref::<Fault>().unwrap().code, WRONG_KEY);
         assert!(Keys::load(&config.key_file()).unwrap().previous.is_none());

@@ -214,11 +214,11 @@ mod tests {
         let global = global(dir.path(), &format!("store.url = '{}'", settings::sqlite::url(&dir.path().join("hub.db"))));
         fs::create_dir(&data).unwrap();
         fs::write(data.join(DEMO_LOCK), "").unwrap();
-        let keys = Keys::load_or_create(&data.join("keys.toml")).unwrap();
+        let keys = Keys::load_or_create(&data.join("keys.toml"), settings::Suite::Aes).unwrap();
         IdentityKeys::of(&keys).begin_rotation(&store).await.unwrap();
         assert!(!is_rejected(&global).await);
         fs::remove_file(data.join("keys.toml")).unwrap();
-        Keys::load_or_create(&data.join("keys.toml")).unwrap();
+        Keys::load_or_create(&data.join("keys.toml"), settings::Suite::Aes).unwrap();
         assert!(is_rejected(&global).await);
     }
 

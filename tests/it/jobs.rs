@@ -326,13 +326,18 @@ async fn keys_are_rotated_while_the_hub_runs() {
     );
     assert!(output.contains(" 0 faults") && output.contains("re-encrypted"), "{output}");
     let new = Keys::load(&data.join("keys.toml")).unwrap();
-    assert!(new.previous.is_none() && new.aes != old.aes && new.hmac == old.hmac);
+    assert!(new.previous.is_none() && new.encryption != old.encryption && new.hmac == old.hmac);
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
     let columns = "SELECT m.name, c.name FROM sqlite_master m, pragma_table_info(m.name) c WHERE m.type = 'table' AND c.type = 'TEXT' AND m.name NOT GLOB '_sqlx_*'";
     let (mut sealed, mut left) = (0, Vec::new());
-    let reseals =
-        Keys { previous: Some(settings::keys::PreviousKeys { aes: old.aes, ledger: old.ledger.verifying_key() }), ..new.clone() };
-    let reads = Keys { previous: Some(settings::keys::PreviousKeys { aes: new.aes, ledger: new.ledger.verifying_key() }), ..old };
+    let reseals = Keys {
+        previous: Some(settings::keys::PreviousKeys { encryption: old.encryption, ledger: old.ledger.verifying_key() }),
+        ..new.clone()
+    };
+    let reads = Keys {
+        previous: Some(settings::keys::PreviousKeys { encryption: new.encryption, ledger: new.ledger.verifying_key() }),
+        ..old
+    };
     for column in store.read(columns, &[]).await.unwrap() {
         let (table, name) = (column.text(0), column.text(1));
         for row in store.read(&format!("SELECT \"{name}\" FROM \"{table}\""), &[]).await.unwrap() {
@@ -351,7 +356,7 @@ async fn keys_are_rotated_while_the_hub_runs() {
         .unwrap()
         .map(|entry| entry.unwrap().path())
         .find(|path| path.to_string_lossy().contains("until-"));
-    assert_eq!(Keys::load(&old_key_file.unwrap()).unwrap().previous.map(|before| before.aes), Some(reads.aes));
+    assert!(Keys::load(&old_key_file.unwrap()).unwrap().previous.map(|before| before.encryption) == Some(reads.encryption));
     // A machine with the old key file cannot sign anything. A rotation cannot be finished on a database that no hub uses.
     let refused = machine.follow("CIVILHUB__KEYS__FILE=old.toml civilhub adapter pause funeral --reason x 2>&1 || true", &[]);
     assert!(refused.contains("CH-5002"), "{refused}");

@@ -301,7 +301,7 @@ async fn root_does_not_override_a_mismatching_head(db: Db) {
         store.write(sql, &[]).await.unwrap();
     }
     let other = Arc::new(SigningKey::from_bytes(&[8; 32]));
-    let before = Some(PreviousKeys { aes: [0; 32], ledger: other.verifying_key() });
+    let before = Some(PreviousKeys { encryption: crypto::cipher::CipherKey::Aes([0; 32]), ledger: other.verifying_key() });
     append(&store, &mut Chain::open(&store, "c", other).await.unwrap(), &entries(50, 12)).await.unwrap();
     assert_eq!(root::store_if_due(&store, &Keys { previous: before, ..keys() }).await.unwrap(), [], "the key before is ours");
     let args = [head[0].text(0).into(), head[0].text(1).into()];
@@ -380,7 +380,7 @@ async fn stored_roots_survive_a_key_rotation(db: Db) {
     let store = db.open().await;
     good(&store).await;
     root::store_if_due(&store, &keys()).await.unwrap();
-    let before = Some(PreviousKeys { aes: [0; 32], ledger: key().verifying_key() });
+    let before = Some(PreviousKeys { encryption: crypto::cipher::CipherKey::Aes([0; 32]), ledger: key().verifying_key() });
     let keys = Keys { ledger: Arc::new(SigningKey::from_bytes(&[8; 32])), previous: before, ..Keys::dry_run() };
     assert_eq!(control::reseal::resign_ledger(&store, &keys).await.unwrap(), 2, "the head and the root");
     let new = keys.ledger.verifying_key();

@@ -365,7 +365,7 @@ async fn fact(store: &Store, object: &str, links: &[(&str, &str)], body: Value) 
 async fn eligibility_follows_cases_and_households(db: Db) {
     let store = db.open().await;
     let (keys, number) = (Keys::dry_run(), "220171197001010053");
-    let hash = IdentityKeys::new(keys.derive("identity"), keys.aes).number_hash(number);
+    let hash = IdentityKeys::of(&keys).number_hash(number);
     let sql = "INSERT INTO person_identifier (number_hash, person_key, number, class, active, event_id, since) \
                VALUES ($1, 'old-key', '', 'strong', 1, 'e', 0)";
     store.write(sql, &[hash.into()]).await.unwrap();

@@ -105,11 +105,12 @@ async fn data_key(global: &Global, partner: &str, out: &Path) -> anyhow::Result<
     let (service, mut config) = (global.identity_service().await?, global.config()?);
     sandbox::use_sandbox_partners(&mut config);
     let definitions = load_definitions(&config, partner)?;
-    definitions.agreements.partner(partner).ok_or_else(|| no_such_partner(partner, &definitions.agreements))?;
+    let cipher = definitions.agreements.partner(partner).ok_or_else(|| no_such_partner(partner, &definitions.agreements))?.cipher;
     let (file, operator) = (create(out)?, user());
     let recorded =
         record_key_export(&service.store, Actor::new(&operator, &service.keys), partner).await.map_err(|error| error.fault());
-    let written = recorded.and_then(|()| write(&file, out, &runtime::agreement_keys(&service.keys).data_key(partner)));
+    let written =
+        recorded.and_then(|()| write(&file, out, &runtime::agreement_keys(&service.keys).with_suite(cipher).data_key(partner)));
     if written.is_err() {
         // Remove the file, because it would block a retry.
         let _ = fs::remove_file(out);

@@ -20,13 +20,16 @@ pub(super) fn encrypt_search_term(keys: &Keys, term: &str) -> String {
     if term.is_empty() {
         String::new()
     } else {
-        Cipher::new(&keys.aes).seal(SEARCH_TERM_CONTEXT, term.as_bytes()).unwrap_or_default()
+        Cipher::new(&keys.encryption).seal(SEARCH_TERM_CONTEXT, term.as_bytes()).unwrap_or_default()
     }
 }
 
 /// Decrypts a search term from a URL. Any other text gives an empty term.
 pub(super) fn decrypt_search_term(keys: &Keys, text: &str) -> String {
-    Cipher::new(&keys.aes).open(SEARCH_TERM_CONTEXT, text).and_then(|bytes| String::from_utf8(bytes).ok()).unwrap_or_default()
+    Cipher::new(&keys.encryption)
+        .open(SEARCH_TERM_CONTEXT, text)
+        .and_then(|bytes| String::from_utf8(bytes).ok())
+        .unwrap_or_default()
 }
 
 /// The table parameters of a URL, which apply to one table of the page.

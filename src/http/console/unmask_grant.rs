@@ -16,7 +16,7 @@ fn context(session: &str, page: &str) -> Vec<u8> {
 /// Returns the URL that shows `page` unmasked to this session.
 pub(super) fn url(keys: &Keys, session: &str, page: &str, reason: &str) -> String {
     let text = format!("{} {reason}", clock::millis() + LIFE_MILLIS);
-    let grant = Cipher::new(&keys.aes).seal(&context(session, page), text.as_bytes()).unwrap_or_default();
+    let grant = Cipher::new(&keys.encryption).seal(&context(session, page), text.as_bytes()).unwrap_or_default();
     format!("{page}{}{PARAMETER}{}", if page.contains('?') { '&' } else { '?' }, hex::encode(grant))
 }
 
@@ -30,7 +30,7 @@ pub(super) fn split(url: &str) -> (&str, &str) {
 pub(super) fn reason(keys: &Keys, session: &str, url: &str) -> Option<String> {
     let (page, grant) = split(url);
     let grant = String::from_utf8(hex::decode(grant).ok()?).ok().filter(|grant| !grant.is_empty())?;
-    let text = String::from_utf8(Cipher::new(&keys.aes).open(&context(session, page), &grant)?).ok()?;
+    let text = String::from_utf8(Cipher::new(&keys.encryption).open(&context(session, page), &grant)?).ok()?;
     let (expires, reason) = text.split_once(' ')?;
     (expires.parse::<i64>().ok()? > clock::millis()).then(|| reason.to_owned())
 }

@@ -1,10 +1,10 @@
-//! The two secret keys of the person index: an HMAC key for looking up ID numbers, and an AES key for storing them.
+//! The two secret keys of the person index: an HMAC key for looking up ID numbers, and an encryption key for storing them.
 
 use std::time::Duration;
 
 use crate::repository;
 use crypto::{
-    cipher::Cipher,
+    cipher::{Cipher, CipherKey},
     fast_hex::hexed,
     sha::{Mac, framed},
 };
@@ -21,14 +21,14 @@ pub(super) const CHECK: &str = "check";
 /// How often a running process checks that its keys are still valid.
 const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The keys of the person index: HMAC-SHA-256 for lookups and AES-256-GCM for storage.
+/// The keys of the person index: HMAC-SHA-256 for lookups and AES or SM4 for storage.
 ///
 /// A plain hash of an ID number can be reversed by trying all numbers. With the HMAC key kept outside the database, a stolen
 /// database reveals nothing.
 #[derive(Clone)]
 pub struct IdentityKeys {
     hmac: Mac,
-    aes: Cipher,
+    cipher: Cipher,
     /// The previous key during a key rotation, for decrypting older values.
     previous: Option<Cipher>,
     /// The digest under which processes with these keys register. Empty if the keys are not a hub's.
@@ -47,14 +47,15 @@ pub const PURPOSES: [&str; 5] = [
 impl IdentityKeys {
     /// Creates the person index's HMAC and AES keys from raw bytes. Both must be random and kept for the life of the index.
     pub fn new(hmac: [u8; 32], aes: [u8; 32]) -> Self {
-        Self { hmac: Mac::new(&hmac), aes: Cipher::new(&aes), previous: None, digest: String::new() }
+        Self { hmac: Mac::new(&hmac), cipher: Cipher::new(&CipherKey::Aes(aes)), previous: None, digest: String::new() }
     }
 
     /// Derives the person index's HMAC and encryption keys from the hub's keys, including the previous encryption key during a
     /// rotation.
     pub fn of(keys: &Keys) -> Self {
-        let previous = keys.previous.as_ref().map(|previous| Cipher::new(&previous.aes));
-        Self { previous, digest: db::process::digest_of(keys), ..Self::new(keys.derive("identity"), keys.aes) }
+        let previous = keys.previous.as_ref().map(|previous| Cipher::new(&previous.encryption));
+        let (hmac, cipher) = (Mac::new(&keys.derive("identity")), Cipher::new(&keys.encryption));
+        Self { hmac, cipher, previous, digest: db::process::digest_of(keys) }
     }
 
     /// Returns the keyed hash of a normalised ID number as 64 hex digits. It allows joins without revealing the number.
@@ -91,7 +92,7 @@ impl IdentityKeys {
         self.hmac.of(&framed(purpose, parts))
     }
 
-    /// Encrypts `plain` with AES-256-GCM under a fresh random nonce. `purpose` is authenticated too, so that an encrypted ID
+    /// Encrypts `plain` under a fresh random nonce. `purpose` is authenticated too, so that an encrypted ID
     /// number cannot pass for an encrypted profile.
     pub(super) fn seal(&self, purpose: &str, plain: &str) -> Result<String, db::Error> {
         self.seal_bytes(purpose, plain.as_bytes())
@@ -99,7 +100,7 @@ impl IdentityKeys {
 
     /// Like [`Self::seal`], for binary data.
     pub(super) fn seal_bytes(&self, purpose: &str, plain: &[u8]) -> Result<String, db::Error> {
-        self.aes.seal(purpose.as_bytes(), plain).ok_or_else(|| wrong_key("encrypted"))
+        self.cipher.seal(purpose.as_bytes(), plain).ok_or_else(|| wrong_key("encrypted"))
     }
 
     /// Checks that these are the database's encryption keys, by decrypting the test values stored there for that purpose, if
@@ -162,7 +163,7 @@ impl IdentityKeys {
     /// Decrypts a value from [`Self::seal_bytes`]. Returns `None` if neither the current nor the previous key fits.
     pub(super) fn open_bytes(&self, purpose: &str, sealed: &str) -> Option<Vec<u8>> {
         let with = |key: &Cipher| key.open(purpose.as_bytes(), sealed);
-        with(&self.aes).or_else(|| with(self.previous.as_ref()?))
+        with(&self.cipher).or_else(|| with(self.previous.as_ref()?))
     }
 }
 

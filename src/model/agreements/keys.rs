@@ -12,7 +12,7 @@ use sha2::Sha256;
 
 use super::pseudonym::{PseudonymKey, Scope};
 use crypto::{
-    cipher::{Cipher, NONCE},
+    cipher::{Cipher, CipherKey, NONCE, Suite},
     fast_hex::hexed,
 };
 
@@ -22,6 +22,8 @@ type Lookup = Box<dyn Fn(&str) -> Option<String> + Send + Sync>;
 pub struct AgreementKeys {
     master: SecretBox<[u8; 32]>,
     lookup: Lookup,
+    /// The cipher of partners whose file names none.
+    pub(super) suite: Suite,
 }
 
 impl fmt::Debug for AgreementKeys {
@@ -34,7 +36,12 @@ impl AgreementKeys {
     /// Creates the key store from a master key of 32 random bytes. `${NAME}` variables in partner files are read from the
     /// environment.
     pub fn new(master: [u8; 32]) -> Self {
-        Self { master: SecretBox::new(Box::new(master)), lookup: Box::new(|name| env::var(name).ok()) }
+        Self { master: SecretBox::new(Box::new(master)), lookup: Box::new(|name| env::var(name).ok()), suite: Suite::Aes }
+    }
+
+    /// Sets the cipher of partners whose file names none, and of [`Self::data_key`].
+    pub fn with_suite(self, suite: Suite) -> Self {
+        Self { suite, ..self }
     }
 
     /// Resolves `${NAME}` with `lookup` instead of the environment.
@@ -45,7 +52,11 @@ impl AgreementKeys {
 
     /// Returns, in base64, the key that the partner needs to decrypt its `encrypted` fields.
     pub fn data_key(&self, partner: &str) -> SecretString {
-        SecretString::from(STANDARD.encode(self.derive("data", partner)))
+        SecretString::from(STANDARD.encode(self.cipher_key(self.suite, partner).as_bytes()))
+    }
+
+    fn cipher_key(&self, suite: Suite, partner: &str) -> CipherKey {
+        CipherKey::new(suite, self.derive(if suite == Suite::Aes { "data" } else { "data-sm4" }, partner))
     }
 
     /// Returns the value of an environment variable named in a partner file, or `None` if it is unset or blank.
@@ -54,10 +65,16 @@ impl AgreementKeys {
     }
 
     pub(super) fn partner(&self, slug: &str) -> PartnerKeys {
+        self.partner_with(slug, self.suite)
+    }
+
+    pub(super) fn partner_with(&self, slug: &str, suite: Suite) -> PartnerKeys {
+        let other_suite = if suite == Suite::Aes { Suite::Sm4 } else { Suite::Aes };
         PartnerKeys {
             hash: mac(&self.derive("hash", slug)),
             nonce: mac(&self.derive("nonce", slug)),
-            cipher: Cipher::new(&self.derive("data", slug)),
+            cipher: Cipher::new(&self.cipher_key(suite, slug)),
+            other_cipher: Cipher::new(&self.cipher_key(other_suite, slug)),
             pseudonym: PseudonymKey::new(&self.derive("pseudonym", slug)),
         }
     }
@@ -86,6 +103,8 @@ pub(super) struct PartnerKeys {
     hash: Hmac<Sha256>,
     nonce: Hmac<Sha256>,
     cipher: Cipher,
+    /// Decrypts values from before the partner changed its cipher.
+    other_cipher: Cipher,
     pseudonym: PseudonymKey,
 }
 
@@ -116,7 +135,7 @@ impl PartnerKeys {
         self.pseudonym.reveal(scope, pseudonym)
     }
 
-    /// Encrypts a field with AES-256-GCM and returns the base64 of nonce, ciphertext and tag. `aad` (`<delivery id>/<field>`) is
+    /// Encrypts a field and returns the base64 of nonce, ciphertext and tag. `aad` (`<delivery id>/<field>`) is
     /// the associated data.
     ///
     /// The nonce is a MAC of `aad` and `text`, so a retried delivery has identical bytes and no nonce is used for two plaintexts.
@@ -133,13 +152,14 @@ impl PartnerKeys {
 
     /// Re-encrypts a value from the associated data `from` to `to`. Returns `None` if it cannot be decrypted.
     pub fn reencrypt(&self, ciphertext: &str, from: &str, to: &str) -> Option<String> {
-        self.encrypt(to, &String::from_utf8(self.cipher.open(from.as_bytes(), ciphertext)?).ok()?)
+        let plain = [&self.cipher, &self.other_cipher].iter().find_map(|cipher| cipher.open(from.as_bytes(), ciphertext))?;
+        self.encrypt(to, &String::from_utf8(plain).ok()?)
     }
 }
 
 /// Decrypts an `encrypted` field as a partner does. `key` is [`AgreementKeys::data_key`] and `aad` is `<delivery id>/<field>`.
 /// Returns `None` on any mismatch.
 pub fn decrypt(key: &SecretString, aad: &str, ciphertext: &str) -> Option<String> {
-    let key: [u8; 32] = STANDARD.decode(key.expose_secret()).ok()?.try_into().ok()?;
+    let key = CipherKey::from_bytes(&STANDARD.decode(key.expose_secret()).ok()?)?;
     String::from_utf8(Cipher::new(&key).open(aad.as_bytes(), ciphertext)?).ok()
 }

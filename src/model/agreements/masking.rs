@@ -19,7 +19,7 @@ pub enum Form {
     Masked,
     /// HMAC-SHA256 with the partner's own key, 64 hex digits; the same value gives the same hash in every field.
     Hashed,
-    /// AES-256-GCM with the partner's data key, base64 of nonce, ciphertext and tag.
+    /// AES-256-GCM or SM4-GCM with the partner's data key, base64 of nonce, ciphertext and tag.
     Encrypted,
     /// Generalised to an age band, a county, a month or an amount band.
     Coarse,

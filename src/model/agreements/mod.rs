@@ -82,7 +82,10 @@ impl Agreements {
         }
         let receivers = partners
             .iter()
-            .map(|partner| Receiver { subscription: partner.slug.as_str().into(), keys: keys.partner(&partner.slug) })
+            .map(|partner| Receiver {
+                subscription: partner.slug.as_str().into(),
+                keys: keys.partner_with(&partner.slug, partner.cipher),
+            })
             .collect();
         Self { partners, receivers, by_dataset, schemes: subjects::Schemes::new() }
     }

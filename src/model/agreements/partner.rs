@@ -22,6 +22,8 @@ pub struct Partner {
     pub schemas_url: String,
     /// The partner's own institution or department codes, which agreements with `own` filter by.
     pub codes: Vec<String>,
+    /// The algorithm of its `encrypted` fields.
+    pub cipher: crypto::cipher::Suite,
     /// How its deliveries reach it.
     pub transport: Transport,
     /// The reason why the partner has no endpoint, if so. Its deliveries then wait in its mailbox.

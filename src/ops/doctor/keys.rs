@@ -6,7 +6,7 @@ use super::{Category::Keys, Check, Finding, history::query_database};
 use control::reseal::NOT_ROTATED;
 use errors::Code;
 use identity::index::{IdentityKeys, keys::WRONG_KEY};
-use settings::{BusKind, Config, keys};
+use settings::{BusKind, Config, Suite, keys};
 
 /// The key file is missing.
 pub const NO_KEYS: Code = Code::new(8241);
@@ -16,7 +16,8 @@ pub const OPEN_KEYS: Code = Code::new(8242);
 pub(super) fn check(config: &Config, pre: bool) -> Check {
     let (path, is_configured) = (config.key_file(), !config.keys.file.as_os_str().is_empty());
     let shared = config.bus.kind == BusKind::Rabbitmq;
-    Check::local(Keys, "the key file", move || inspect(&path, is_configured, shared, pre))
+    let suite = config.keys.suite;
+    Check::local(Keys, "the key file", move || inspect(&path, suite, is_configured, shared, pre))
 }
 
 /// Returns the check that the key file holds the keys with which the database was written. An unreadable key file is reported
@@ -33,7 +34,7 @@ pub(super) fn matches_database(config: &Config) -> Check {
     })
 }
 
-fn inspect(path: &Path, is_configured: bool, shared: bool, pre: bool) -> Finding {
+fn inspect(path: &Path, suite: Suite, is_configured: bool, shared: bool, pre: bool) -> Finding {
     let shown = path.display();
     let Ok(meta) = path.metadata() else { return missing(path, is_configured, shared, pre) };
     if meta.permissions().mode() & 0o007 != 0 {
@@ -55,7 +56,16 @@ fn inspect(path: &Path, is_configured: bool, shared: bool, pre: bool) -> Finding
             format!("the key rotation in `{shown}` is not finished: the old keys still decrypt the database and sign its ledger"),
             "restart all processes, then run `civilhub keys rotate --finish`",
         ),
-        Ok(_) => Finding::ok(Keys, format!("`{shown}` contains valid keys")),
+        Ok(keys) if (suite, keys.encryption.suite()) == (Suite::Sm4, Suite::Aes) => Finding::warn(
+            Keys,
+            NOT_ROTATED,
+            format!("`keys.suite` is sm4, but `{shown}` has an AES key"),
+            "the setting applies only to a new key file: run `civilhub keys rotate --suite sm4`",
+        ),
+        Ok(keys) => {
+            let wrapping = if keys.wrapping.is_some() { ", wrapped by a PKCS#11 device" } else { "" };
+            Finding::ok(Keys, format!("`{shown}` contains valid keys ({}{wrapping})", keys.encryption.suite()))
+        }
         Err(fault) => Finding::fault(Keys, &fault),
     }
 }
@@ -82,10 +92,10 @@ mod tests {
     fn reports_an_unfinished_key_rotation() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.toml");
-        let old = keys::Keys::load_or_create(&path).unwrap();
-        assert_ne!(inspect(&path, false, false, false).code, NOT_ROTATED);
+        let old = keys::Keys::load_or_create(&path, Suite::Aes).unwrap();
+        assert_ne!(inspect(&path, Suite::Aes, false, false, false).code, NOT_ROTATED);
         old.next().unwrap().replace(&path).unwrap();
-        assert_eq!(inspect(&path, false, false, false).code, NOT_ROTATED);
+        assert_eq!(inspect(&path, Suite::Aes, false, false, false).code, NOT_ROTATED);
     }
 
     /// A moved, damaged or read-only database is reported by the database check.
@@ -93,7 +103,7 @@ mod tests {
     async fn a_database_that_does_not_open_is_not_a_key_error() {
         let dir = tempfile::tempdir().unwrap();
         let config = Config::load(None, Some(dir.path())).unwrap();
-        keys::Keys::load_or_create(&config.key_file()).unwrap();
+        keys::Keys::load_or_create(&config.key_file(), Suite::Aes).unwrap();
         for file in ["hub.db", "hub.db.moved"] {
             std::fs::write(dir.path().join(file), "").unwrap();
         }

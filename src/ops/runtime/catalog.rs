@@ -173,7 +173,7 @@ fn no_such_system(name: &str, adapters: &[Arc<AdapterSpec>], file: Option<&Path>
 
 /// Derives the master key from which each partner's hash and data keys are derived.
 pub fn agreement_keys(keys: &Keys) -> AgreementKeys {
-    AgreementKeys::new(keys.derive("govern"))
+    AgreementKeys::new(keys.derive("govern")).with_suite(keys.encryption.suite())
 }
 
 pub fn agreements(

@@ -187,7 +187,7 @@ pub async fn load_hub_keys(config: &Config) -> Result<Keys, Fault> {
             fault.in_file(file.display().to_string()).hint("restore it from a backup, or set `keys.file`")
         });
     }
-    Keys::load_or_create(&file)
+    Keys::load_or_create(&file, config.keys.suite)
 }
 
 /// Returns whether the database at `url` is already bound to a key file, that is, stores a check value of the HMAC key. Does

@@ -20,10 +20,12 @@ use std::{
 
 use serde::Deserialize;
 
+pub use crypto::cipher::Suite;
 pub use layers::default_file;
 pub use retention::Retention;
 pub use sections::{
-    Bus, BusKind, Console, Exchange, Http, Hub, KeyFile, Lake, Log, Oidc, Paths, Router, Settlement, Store, Tls, Traces,
+    Bus, BusKind, Console, Exchange, Http, Hub, KeyFile, Lake, Log, Notification, NotificationKind, Oidc, Paths, Router,
+    Settlement, Store, Syslog, Tls, Traces,
 };
 
 use errors::{Code, Fault};
@@ -64,6 +66,9 @@ pub struct Config {
     pub log: Log,
     pub traces: Traces,
     pub oidc: Oidc,
+    pub syslog: Syslog,
+    #[serde(default)]
+    pub notifications: BTreeMap<String, Notification>,
     #[serde(default)]
     pub env: BTreeMap<String, String>,
 }
@@ -98,9 +103,12 @@ impl Config {
     /// configured hub.
     pub fn isolate_in(&mut self, folder: &Path) {
         (self.hub.data, self.bus.kind) = (folder.to_owned(), BusKind::Embedded);
-        for address in [&mut self.store.url, &mut self.lake.url, &mut self.retention.archive, &mut self.tls.listen] {
+        for address in
+            [&mut self.store.url, &mut self.lake.url, &mut self.retention.archive, &mut self.tls.listen, &mut self.syslog.url]
+        {
             address.clear();
         }
+        self.notifications.clear();
         (self.keys.file, self.paths.inbox) = (PathBuf::new(), PathBuf::new());
     }
 

@@ -133,7 +133,9 @@ fn typed(value: serde_json::Value, default: Option<&serde_json::Value>) -> serde
 fn shown(key: &str, value: serde_json::Value) -> serde_json::Value {
     let secret = |name: &str| ["password", "passwd", "secret", "token"].iter().any(|word| name.contains(word));
     let empty = value.as_str().is_some_and(str::is_empty);
-    if !empty && (key.starts_with("env.") || secret(&key.to_lowercase())) {
+    // A webhook may have its token in the path.
+    let is_webhook = key.starts_with("notifications.") && key.ends_with(".url");
+    if !empty && (is_webhook || key.starts_with("env.") || secret(&key.to_lowercase())) {
         return HIDDEN.into();
     }
     match value {

@@ -73,6 +73,7 @@ pub struct Http {
 #[serde(deny_unknown_fields)]
 pub struct Console {
     pub separate_duties: bool,
+    pub url: String,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -97,6 +98,7 @@ pub struct Paths {
     pub workdays: PathBuf,
     pub codes: PathBuf,
     pub inbox: PathBuf,
+    pub manual: PathBuf,
     /// The user's folders that add to the built-in files, each after the merged folder that has replaced it above.
     #[serde(skip)]
     pub overlays: Vec<(PathBuf, PathBuf)>,
@@ -137,6 +139,8 @@ impl Paths {
 #[serde(deny_unknown_fields)]
 pub struct KeyFile {
     pub file: PathBuf,
+    /// The cipher of a key file that the first start generates.
+    pub suite: crypto::cipher::Suite,
 }
 
 #[derive(Debug, Clone, Deserialize)]
@@ -177,6 +181,40 @@ pub struct Log {
 pub struct Traces {
     pub url: String,
     pub share: f64,
+}
+
+/// The syslog server to which the audit log is forwarded.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Syslog {
+    pub url: String,
+    pub ca_file: PathBuf,
+    pub records: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NotificationKind {
+    DingTalk,
+    WeCom,
+    Webhook,
+}
+
+/// A chat robot or webhook that is notified of alerts and deadlines.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Notification {
+    pub kind: NotificationKind,
+    /// It contains the robot's access token.
+    pub url: SecretString,
+    pub secret: Option<SecretString>,
+    #[serde(default)]
+    pub division: String,
+    #[serde(default, deserialize_with = "duration_if_any")]
+    pub interval: Option<Duration>,
+    #[serde(default, deserialize_with = "names")]
+    pub allow: Vec<String>,
+    pub ca_file: Option<PathBuf>,
 }
 
 /// Login to the console by a provider of OpenID Connect.

@@ -7,8 +7,11 @@ use config::{Value, ValueKind};
 use super::{BAD_CONFIG, DEFAULTS};
 use errors::Fault;
 
+/// The sections whose keys the user names.
+const OPEN_SECTIONS: [&str; 2] = ["env", "notifications"];
+
 /// Returns an error for each section or key of the merged configuration that the default configuration does not have,
-/// suggesting the closest known name. Keys in `[env]` are not checked.
+/// suggesting the closest known name. Keys in [`OPEN_SECTIONS`] are not checked.
 pub(super) fn faults(merged: &config::Config, file: Option<&Path>) -> Vec<Fault> {
     let known: toml::Table = toml::from_str(DEFAULTS).unwrap_or_default();
     let mut faults = Vec::new();
@@ -17,7 +20,7 @@ pub(super) fn faults(merged: &config::Config, file: Option<&Path>) -> Vec<Fault>
             faults.push(fault(&section, known.keys(), file));
             continue;
         };
-        if let (ValueKind::Table(keys), false) = (&value.kind, section == "env") {
+        if let (ValueKind::Table(keys), false) = (&value.kind, OPEN_SECTIONS.contains(&section.as_str())) {
             let unknown = keys.keys().filter(|key| !table.contains_key(*key));
             faults.extend(
                 unknown.map(|key| fault(&format!("{section}.{key}"), table.keys().map(|k| format!("{section}.{k}")), file)),
@@ -32,7 +35,7 @@ pub(super) fn remove_unknown(mut values: Value) -> Value {
     let known: toml::Table = toml::from_str(DEFAULTS).unwrap_or_default();
     if let ValueKind::Table(sections) = &mut values.kind {
         sections.retain(|section, _| known.contains_key(section));
-        for (section, value) in sections.iter_mut().filter(|(section, _)| *section != "env") {
+        for (section, value) in sections.iter_mut().filter(|(section, _)| !OPEN_SECTIONS.contains(&section.as_str())) {
             if let (ValueKind::Table(keys), Some(table)) = (&mut value.kind, known.get(section).and_then(toml::Value::as_table)) {
                 keys.retain(|key, _| table.contains_key(key));
             }

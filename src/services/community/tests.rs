@@ -33,7 +33,7 @@ fn at(day: u8, hour: u8) -> i64 {
 }
 
 fn keys() -> Keys {
-    Keys::load_or_create(&tempfile::tempdir().unwrap().path().join("keys.toml")).unwrap()
+    Keys::load_or_create(&tempfile::tempdir().unwrap().path().join("keys.toml"), settings::Suite::Aes).unwrap()
 }
 
 fn dispatched(item: &str) -> Matter {

@@ -34,7 +34,7 @@ async fn with_a_second_state(harness: &Harness) -> Keys {
         "total": "333.33", "in_scope": "333.33" });
     assert_eq!(harness.post(FIRST, "/v1/aid/settlements", bill, "m1").await.0, 201);
     eventually(Duration::from_secs(60), "the first state is routed", async || has_routed(harness, 1).await).await;
-    let other = Keys { aes: [9; 32], ..hub.keys.clone() };
+    let other = Keys { encryption: crypto::cipher::CipherKey::Aes([9; 32]), ..hub.keys.clone() };
     let body = hub.keys.open(store.read("SELECT body FROM settlement", &[]).await.unwrap()[0].str(0)).unwrap();
     store.write("UPDATE settlement SET status = 'RECONCILED', body = $1", &[other.seal(&body).into()]).await.unwrap();
     Keys { previous: other.next().unwrap().previous, ..hub.keys.clone() }

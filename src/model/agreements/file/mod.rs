@@ -35,11 +35,12 @@ pub const SLUG: Code = Code::new(5114);
 pub const UNSUPPORTED_FORM: Code = Code::new(6625);
 
 /// The top-level keys and tables allowed in a partner file.
-const ROOT_KEYS: [&str; 15] = [
+const ROOT_KEYS: [&str; 16] = [
     "slug",
     "name",
     "envelope",
     "codes",
+    "cipher",
     "requests_per_second",
     "persons_per_day",
     "endpoint_networks",
@@ -77,6 +78,8 @@ pub(super) fn read(
     check_envelope(&section);
     let schemas_token = schemas_token(keys, &slug);
     let codes = section.texts("codes");
+    let named_cipher = section.optional_text("cipher").map(|name| name.parse());
+    let cipher = named_cipher.and_then(|parsed| parsed.map_err(|expected| section.invalid("cipher", expected)).ok());
     let requests = section.number("requests_per_second", 1..=10_000, REQUESTS_PER_SECOND);
     let persons_per_day = NonZeroU32::new(section.number("persons_per_day", 1..=1_000_000, 0));
     let endpoint_networks = networks(&section, "endpoint_networks");
@@ -98,6 +101,7 @@ pub(super) fn read(
             schemas_url: format!("{}/{schemas_token}", context.schemas),
             schemas_token,
             codes,
+            cipher: cipher.unwrap_or(keys.suite),
             configured_endpoint: match unreachable {
                 Some(super::partner::Unreachable::NoToken) => super::partner::Endpoint::None,
                 _ => transport.endpoint(),

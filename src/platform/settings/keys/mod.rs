@@ -5,11 +5,15 @@ use std::sync::Arc;
 use ed25519_dalek::{SigningKey, VerifyingKey};
 use rand::{TryRng, rngs::SysRng};
 
-use crypto::cipher::Cipher;
+use crypto::{
+    cipher::{Cipher, CipherKey, Suite},
+    pkcs11::DeviceKey,
+};
 use errors::{Code, Fault};
 use model::{china::keyed_hash::KeyedHash, event::IdScheme};
 
 mod file;
+mod format;
 
 /// The key file cannot be read, written or understood.
 pub const BAD_KEYS: Code = Code::new(1002);
@@ -19,8 +23,8 @@ pub const BAD_KEYS: Code = Code::new(1002);
 pub struct Keys {
     /// The HMAC-SHA256 key for lookup hashes and for event subjects that are ID numbers.
     pub hmac: [u8; 32],
-    /// The AES-256-GCM key that encrypts ID numbers and names at rest.
-    pub aes: [u8; 32],
+    /// The AES or SM4 key that encrypts ID numbers and names at rest.
+    pub encryption: CipherKey,
     /// The key that signs the heads of ledger chains.
     pub ledger: Arc<SigningKey>,
     /// The previous keys during a key rotation, kept until everything is re-encrypted and re-signed.
@@ -30,12 +34,14 @@ pub struct Keys {
     pub retired: Arc<[VerifyingKey]>,
     /// The record id scheme. Ids depend on the keys, so the scheme is fixed for the lifetime of the keys.
     pub ids: IdScheme,
+    /// The key in a PKCS#11 device that wraps the key file, if any.
+    pub wrapping: Option<Arc<DeviceKey>>,
 }
 
 /// The keys being replaced by a rotation. They can still decrypt data and verify signatures.
 #[derive(Clone)]
 pub struct PreviousKeys {
-    pub aes: [u8; 32],
+    pub encryption: CipherKey,
     /// The previous ledger key. Only the public half is kept, because it no longer signs.
     pub ledger: VerifyingKey,
 }
@@ -45,11 +51,12 @@ impl Keys {
     pub fn dry_run() -> Self {
         Self {
             hmac: [7; 32],
-            aes: [7; 32],
+            encryption: CipherKey::Aes([7; 32]),
             ledger: Arc::new(SigningKey::from_bytes(&[7; 32])),
             previous: None,
             retired: Arc::default(),
             ids: IdScheme::Prefixed,
+            wrapping: None,
         }
     }
 
@@ -61,28 +68,28 @@ impl Keys {
         key
     }
 
-    /// Encrypts personal data for storage with AES-256-GCM. Returns base64 with a random nonce in front.
+    /// Encrypts personal data for storage. Returns base64 with a random nonce in front.
     pub fn seal(&self, plain: &[u8]) -> String {
-        Cipher::new(&self.aes).seal(b"", plain).unwrap_or_default()
+        Cipher::new(&self.encryption).seal(b"", plain).unwrap_or_default()
     }
 
     /// Decrypts the output of [`Self::seal`] with the current or the previous key. Returns `None` if it was modified or
     /// encrypted with another key.
     pub fn open(&self, sealed: &str) -> Option<Vec<u8>> {
         let with = |key| Cipher::new(key).open(b"", sealed);
-        with(&self.aes).or_else(|| with(&self.previous.as_ref()?.aes))
+        with(&self.encryption).or_else(|| with(&self.previous.as_ref()?.encryption))
     }
 
     /// Re-encrypts a value from the previous encryption key to the current one during a key rotation. Tries each of `purposes`,
-    /// then an empty string, as the AES-GCM associated data. Returns `None` if there is no previous key or it cannot decrypt
+    /// then an empty string, as the associated data. Returns `None` if there is no previous key or it cannot decrypt
     /// the value.
     pub fn reseal(&self, sealed: &str, purposes: &[&str]) -> Option<String> {
         // Nonce and tag alone are 28 bytes.
-        let previous = Cipher::new(&self.previous.as_ref().filter(|_| sealed.len() >= 40)?.aes);
+        let previous = Cipher::new(&self.previous.as_ref().filter(|_| sealed.len() >= 40)?.encryption);
         let mut purposes = purposes.iter().chain([&""]).map(|purpose| purpose.as_bytes());
         purposes.find_map(|purpose| {
             let plain = previous.open(purpose, sealed)?;
-            Cipher::new(&self.aes).seal(purpose, &plain)
+            Cipher::new(&self.encryption).seal(purpose, &plain)
         })
     }
 
@@ -92,19 +99,20 @@ impl Keys {
         [self.ledger.verifying_key()].into_iter().chain(self.previous.as_ref().map(|previous| previous.ledger)).collect()
     }
 
-    fn generate() -> Result<Self, String> {
+    fn generate(suite: Suite) -> Result<Self, String> {
         let mut bytes = [[0_u8; 32]; 3];
         for key in &mut bytes {
             SysRng.try_fill_bytes(key).map_err(|error| error.to_string())?;
         }
-        let [hmac, aes, ledger] = bytes;
+        let [hmac, encryption, ledger] = bytes;
         Ok(Self {
             hmac,
-            aes,
+            encryption: CipherKey::new(suite, encryption),
             ledger: Arc::new(SigningKey::from_bytes(&ledger)),
             previous: None,
             retired: Arc::default(),
             ids: IdScheme::Prefixed,
+            wrapping: None,
         })
     }
 
@@ -114,10 +122,15 @@ impl Keys {
     /// # Errors
     /// The system's random number generator failed.
     pub fn next(&self) -> Result<Self, Fault> {
-        let generated = Self::generate().map_err(|text| Fault::new(BAD_KEYS, text))?;
-        let previous = Some(PreviousKeys { aes: self.aes, ledger: self.ledger.verifying_key() });
+        self.next_with(self.encryption.suite())
+    }
+
+    /// Like [`Self::next`], but also changes the cipher to `suite`.
+    pub fn next_with(&self, suite: Suite) -> Result<Self, Fault> {
+        let generated = Self::generate(suite).map_err(|text| Fault::new(BAD_KEYS, text))?;
+        let previous = Some(PreviousKeys { encryption: self.encryption, ledger: self.ledger.verifying_key() });
         let retired = self.retired.iter().copied().chain([self.ledger.verifying_key()]).collect();
-        Ok(Self { hmac: self.hmac, ids: self.ids, previous, retired, ..generated })
+        Ok(Self { hmac: self.hmac, ids: self.ids, wrapping: self.wrapping.clone(), previous, retired, ..generated })
     }
 }
 
@@ -131,11 +144,11 @@ mod tests {
     fn decrypts_and_reencrypts_values_of_the_previous_key() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("keys.toml");
-        let old = Keys::load_or_create(&path).unwrap();
+        let old = Keys::load_or_create(&path, Suite::Aes).unwrap();
         let sealed = old.seal("张伟".as_bytes());
-        old.next().unwrap().replace(&path).unwrap();
+        old.next_with(Suite::Sm4).unwrap().replace(&path).unwrap();
         let new = Keys::load(&path).unwrap();
-        assert!(new.hmac == old.hmac && new.aes != old.aes && new.signers().len() == 2);
+        assert!(new.hmac == old.hmac && new.encryption != old.encryption && new.signers().len() == 2);
         assert_eq!(new.open(&sealed).as_deref(), Some("张伟".as_bytes()));
         let reencrypted = new.reseal(&sealed, &["said"]).unwrap();
         assert_eq!((new.reseal(&reencrypted, &["said"]), old.open(&reencrypted)), (None, None));
@@ -154,7 +167,7 @@ mod tests {
         let sealed = keys.seal("张伟".as_bytes());
         assert_eq!(keys.open(&sealed).as_deref(), Some("张伟".as_bytes()));
         assert_ne!(sealed, keys.seal("张伟".as_bytes()), "every encryption uses a new nonce");
-        let other = Keys { aes: [8; 32], ..keys.clone() };
+        let other = Keys { encryption: CipherKey::Aes([8; 32]), ..keys.clone() };
         assert_eq!(other.open(&sealed), None);
         let mut bytes = STANDARD.decode(&sealed).unwrap();
         *bytes.last_mut().unwrap() ^= 1;

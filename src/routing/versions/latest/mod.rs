@@ -189,7 +189,7 @@ mod tests {
         let mut found: Vec<Event> = of(&store, &keys, &objects).await.unwrap();
         found.sort_by_key(|event| event.subject.clone());
         assert_eq!(found, [event(3, 2), event(300, 1)].map(|event| Event { time: found_time(&found, &event), ..event }));
-        let other = Keys { aes: [8; 32], ..keys };
+        let other = Keys { previous: None, ..keys.next().unwrap() };
         // Wrong keys have their own code, so that the current record is not parked during a key rotation.
         assert_eq!(of(&store, &other, &objects).await.unwrap_err().fault().code, db::sealed::UNDECRYPTABLE);
     }
