@@ -8,7 +8,11 @@ use control::PauseTarget;
 use errors::Faults;
 use files::permissions;
 use identity::index::IdentityKeys;
-use runtime::{Hub, monitor::restore_detection, reload::ReloadWatcher};
+use runtime::{
+    Hub,
+    monitor::restore_detection::{self, MarkerCopies},
+    reload::ReloadWatcher,
+};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -39,9 +43,10 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
     if args.once && args.role != Role::All && hub.config.bus.kind == settings::BusKind::Embedded {
         tracing::warn!("`--once` waits for the queues of all roles, and on the embedded bus no other process drains them");
     }
-    Box::pin(restore_detection::at_start(&hub.store, &hub.config.hub.data)).await.map_err(|error| Faults(vec![error.fault()]))?;
+    let markers = MarkerCopies::of(&hub);
+    Box::pin(restore_detection::at_start(&hub.store, &markers)).await.map_err(|error| Faults(vec![error.fault()]))?;
     let mut running = RunningHub::start(&hub, args.role).await.map_err(Faults)?;
-    let rollback_watch = tokio::spawn(restore_detection::watch_for_rollback(hub.store.clone(), hub.config.hub.data.clone()));
+    let rollback_watch = tokio::spawn(restore_detection::watch_for_rollback(hub.store.clone(), markers));
     if let Some(listen) = running.listen {
         tracing::info!(%listen, "the hub is ready");
     }
@@ -124,7 +129,7 @@ async fn run_until_done(running: &RunningHub) -> ExitCode {
         code = wait_for_signal() => return ExitCode::from(code),
     };
     // Record the database's position for restore detection, because a short run ends before the next periodic check.
-    let _ = Box::pin(restore_detection::was_rolled_back(&running.hub.store, &running.hub.config.hub.data)).await;
+    let _ = Box::pin(restore_detection::was_rolled_back(&running.hub.store, &MarkerCopies::of(&running.hub))).await;
     for fault in &unfinished {
         tracing::error!(code = %fault.code, reason = %fault, "the run ends with unfinished work");
     }

@@ -179,6 +179,17 @@ pub trait Bus: Send + Sync {
         Error::Blocked("a message was rejected recently".to_owned())
     }
 
+    /// Returns the last value of [`Self::write_marker`]. It is `None` if there is none, or while another process reads it.
+    async fn read_marker(&self) -> Result<Option<Vec<u8>>, Error> {
+        Ok(None)
+    }
+
+    /// Keeps a small value on the broker, where it outlives the process and a restore of the database. A backend in the data
+    /// folder does not keep it.
+    async fn write_marker(&self, _value: &[u8]) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Flushes buffered acknowledgements and disconnects.
     async fn close(&self);
 }

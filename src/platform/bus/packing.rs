@@ -129,6 +129,14 @@ impl Bus for PackingBus {
         self.inner.remove_if_unused(queue).await
     }
 
+    async fn read_marker(&self) -> Result<Option<Vec<u8>>, Error> {
+        self.inner.read_marker().await
+    }
+
+    async fn write_marker(&self, value: &[u8]) -> Result<(), Error> {
+        self.inner.write_marker(value).await
+    }
+
     async fn takes_messages(&self) -> Result<(), Error> {
         self.inner.takes_messages().await
     }

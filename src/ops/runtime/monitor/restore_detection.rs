@@ -1,19 +1,22 @@
 //! Detects a database that was restored from a backup without running `civilhub restored`. A backup cannot tell that it is
-//! one, so a file in the data folder records the ledger's length, which only grows. If that file is missing or unreadable,
-//! nothing is detected.
+//! one, so a marker outside the database records the ledger's length, which only grows. The marker is stored in the data folder
+//! and on the broker, because a pod's data folder does not outlive it. If both copies are missing, nothing is detected.
 
 use std::{
     fs::{self, File},
     io::{self, Write},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
+    sync::Arc,
     time::Duration,
 };
 
 use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 
 use crate::repository;
+use bus::Bus;
 use db::{Error, Store, restored};
 use errors::Code;
 use ledger::repository::chains;
@@ -29,10 +32,10 @@ const DIFFERENT_DATABASE: Code = Code::new(8009);
 const FILE: &str = "store.seen";
 /// Interval between checks in a running process.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// Timeout for disk operations.
-const DISK_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout for reading or writing a copy of the marker.
+const MARKER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The identity and progress of a database, as stored in the marker file.
+/// The identity and progress of a database, as stored in the marker.
 #[derive(PartialEq, Eq, Serialize, Deserialize)]
 struct DatabaseMarker {
     /// The time of the first migration. It is the same in backups of a database, and different in a new one.
@@ -60,9 +63,36 @@ impl DatabaseMarker {
     fn replaces(&self, previous: &Self) -> bool {
         self.made != previous.made && self.restored <= previous.restored && self.rows < previous.rows
     }
+}
 
-    async fn write(&self, data: &Path) {
-        let (data, text) = (data.to_owned(), serde_json::to_vec(self).unwrap_or_default());
+/// The places that keep a copy of the marker. Their failures are ignored, because they must not stop the hub.
+#[derive(Clone)]
+pub struct MarkerCopies {
+    data: PathBuf,
+    bus: Option<Arc<dyn Bus>>,
+}
+
+impl MarkerCopies {
+    pub fn of(hub: &crate::Hub) -> Self {
+        let bus = (hub.config.bus.kind == settings::BusKind::Rabbitmq).then(|| Arc::clone(&hub.bus));
+        Self { data: hub.config.hub.data.clone(), bus }
+    }
+
+    /// Returns the marker in each place, or `None` for a place that has none.
+    async fn read(&self) -> Vec<Option<DatabaseMarker>> {
+        let file = self.data.join(FILE);
+        let mut texts = vec![on_disk(move || fs::read(file).ok()).await.flatten()];
+        if let Some(bus) = &self.bus {
+            texts.push(timeout(MARKER_TIMEOUT, bus.read_marker()).await.ok().and_then(Result::ok).flatten());
+        }
+        texts.into_iter().map(|text| serde_json::from_slice(&text?).ok()).collect()
+    }
+
+    async fn write(&self, marker: &DatabaseMarker) {
+        let (data, text) = (self.data.clone(), serde_json::to_vec(marker).unwrap_or_default());
+        if let Some(bus) = &self.bus {
+            let _ = timeout(MARKER_TIMEOUT, bus.write_marker(&text)).await;
+        }
         on_disk(move || replace(&data, &text).is_ok()).await;
     }
 }
@@ -76,18 +106,18 @@ impl DatabaseMarker {
 ///
 /// # Errors
 /// The database failed.
-pub async fn at_start(store: &Store, data: &Path) -> Result<(), Error> {
+pub async fn at_start(store: &Store, copies: &MarkerCopies) -> Result<(), Error> {
     if let Some(hours) = hours_behind(store).await? {
         tracing::warn!(code = %WRONG_CLOCK, reason = %format!("{hours} h"), "the clock is behind the time of the last run, so either the current or the previous clock is wrong");
     }
-    if was_rolled_back(store, data).await? {
+    if was_rolled_back(store, copies).await? {
         // Log first, because no later start would report it once the restore is recorded.
         tracing::error!(
             code = %ROLLED_BACK,
             "the database was rolled back and is treated as restored: follow `What to repeat` in docs/backup.md now"
         );
         Box::pin(dispatcher::mailbox::restore::record_restore(store)).await?;
-        Box::pin(DatabaseMarker::of(store)).await?.write(data).await;
+        copies.write(&Box::pin(DatabaseMarker::of(store)).await?).await;
     }
     Ok(())
 }
@@ -100,14 +130,14 @@ async fn hours_behind(store: &Store) -> Result<Option<i64>, Error> {
 }
 
 /// Checks every ten seconds, forever, whether the database was rolled back to a backup, and logs an error if so. Otherwise it
-/// updates the marker file in `data`, because a process may be killed after months without a clean shutdown.
-pub fn watch_for_rollback(store: Store, data: PathBuf) -> BoxFuture<'static, ()> {
+/// updates the marker, because a process may be killed after months without a clean shutdown.
+pub fn watch_for_rollback(store: Store, copies: MarkerCopies) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let mut is_logged = false;
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             // Database failures are reported elsewhere.
-            let Ok(is_rolled_back) = was_rolled_back(&store, &data).await else { continue };
+            let Ok(is_rolled_back) = was_rolled_back(&store, &copies).await else { continue };
             if is_rolled_back && !is_logged {
                 tracing::error!(
                     code = %ROLLED_BACK,
@@ -120,23 +150,22 @@ pub fn watch_for_rollback(store: Store, data: PathBuf) -> BoxFuture<'static, ()>
     })
 }
 
-/// Returns whether the database was rolled back to a backup: it has fewer ledger rows than the marker file in `data` recorded,
-/// and no restore was declared since. If it was not, updates the marker file.
+/// Returns whether the database was rolled back to a backup: it has fewer ledger rows than a marker recorded, and no restore
+/// was declared since. If it was not, updates the marker.
 ///
 /// # Errors
-/// The database failed. Disk errors are ignored.
-pub async fn was_rolled_back(store: &Store, data: &Path) -> Result<bool, Error> {
-    // Read the file first. Otherwise another process could update it meanwhile, and it would be ahead of the database
+/// The database failed.
+pub async fn was_rolled_back(store: &Store, copies: &MarkerCopies) -> Result<bool, Error> {
+    // Read the marker first. Otherwise another process could update it meanwhile, and it would be ahead of the database
     // reading.
-    let file = data.join(FILE);
-    let previous = on_disk(move || serde_json::from_slice::<DatabaseMarker>(&fs::read(file).ok()?).ok()).await.flatten();
+    let previous = copies.read().await;
     let current = Box::pin(DatabaseMarker::of(store)).await?;
-    let is_rolled_back = previous.as_ref().is_some_and(|previous| current.is_behind(previous));
-    if previous.as_ref().is_some_and(|previous| current.replaces(previous)) {
-        tracing::error!(code = %DIFFERENT_DATABASE, "the database is not the one that this data folder was used with: if that one was lost, stop the hub and restore it");
+    let is_rolled_back = previous.iter().flatten().any(|previous| current.is_behind(previous));
+    if previous.iter().flatten().any(|previous| current.replaces(previous)) {
+        tracing::error!(code = %DIFFERENT_DATABASE, "the database is not the one that this data folder or broker was used with: if that one was lost, stop the hub and restore it");
     }
-    if !is_rolled_back && previous.as_ref() != Some(&current) {
-        current.write(data).await;
+    if !is_rolled_back && previous.iter().any(|previous| previous.as_ref() != Some(&current)) {
+        copies.write(&current).await;
     }
     Ok(is_rolled_back)
 }
@@ -153,7 +182,7 @@ fn replace(data: &Path, text: &[u8]) -> io::Result<()> {
 }
 
 async fn on_disk<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
-    tokio::time::timeout(DISK_TIMEOUT, tokio::task::spawn_blocking(work)).await.ok()?.ok()
+    timeout(MARKER_TIMEOUT, tokio::task::spawn_blocking(work)).await.ok()?.ok()
 }
 
 #[cfg(test)]
@@ -165,7 +194,7 @@ mod tests {
         let sql = "INSERT OR REPLACE INTO ledger_head (chain, seq, hash, signature) VALUES ('router.0', $1, '', '')";
         store.write(sql, &[rows.into()]).await.unwrap();
         let before = store.read("SELECT at FROM restored", &[]).await.unwrap().len();
-        at_start(store, data).await.unwrap();
+        at_start(store, &MarkerCopies { data: data.to_owned(), bus: None }).await.unwrap();
         store.read("SELECT at FROM restored", &[]).await.unwrap().len() > before
     }
 

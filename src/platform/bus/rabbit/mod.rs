@@ -32,6 +32,7 @@ mod hash_ring;
 pub mod health;
 mod link;
 mod live;
+mod marker;
 mod nodes;
 mod owner;
 mod pending;
@@ -280,6 +281,15 @@ impl Bus for RabbitBus {
             publishing.forget();
         }
         if live.is_blocked() { Err(blocked()) } else { result }
+    }
+
+    async fn read_marker(&self) -> Result<Option<Vec<u8>>, Error> {
+        marker::read(&*self.link().await?, &self.names.marker(), self.options.call_timeout).boxed().await
+    }
+
+    async fn write_marker(&self, value: &[u8]) -> Result<(), Error> {
+        let live = self.publishing.live(self.deadline_after(self.options.connect_timeout)).await?;
+        marker::write(&live, &self.names.marker(), value, self.options.call_timeout).boxed().await
     }
 
     fn refusal(&self) -> Error {

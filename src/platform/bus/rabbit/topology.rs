@@ -55,6 +55,10 @@ impl Names {
         format!("{}deliver", self.prefix)
     }
 
+    pub(super) fn marker(&self) -> String {
+        format!("{}marker", self.prefix)
+    }
+
     pub(super) fn owner(&self) -> String {
         format!("{}owner", self.prefix)
     }
