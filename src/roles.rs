@@ -6,6 +6,7 @@ mod drain;
 mod exchange;
 mod http;
 mod leased;
+mod notifications;
 mod once;
 mod outage;
 mod receivers;
@@ -174,6 +175,7 @@ impl RunningHub {
         running.start_signals();
         if role.covers(Role::Deliver) {
             running.start_deliver().await?;
+            running.start_notifications();
         }
         if role.covers(Role::Exchange) {
             running.start_exchange();

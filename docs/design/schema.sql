@@ -1071,6 +1071,14 @@ CREATE TABLE notice_head (
 );
 CREATE INDEX notice_head_name ON notice_head (head);
 
+-- Owner: src/ops/notifications/repository.rs
+-- How far each notification channel and the syslog forwarder have got.
+CREATE TABLE notification_cursor (
+    name TEXT,
+    reached BIGINT NOT NULL,
+    PRIMARY KEY (name)
+);
+
 -- Owner: src/identity/repository/records.rs
 -- The surnames that gave an ID number which is not theirs, to detect placeholder numbers. Both are keyed hashes.
 CREATE TABLE number_giver (

@@ -101,6 +101,7 @@ pub fn degrading_errors(config: &Config) -> Vec<Fault> {
     let mut faults = rule::load(&config.paths.rules).err().unwrap_or_default();
     faults.extend(Policy::load(&config.paths.policies.join("medical-aid.json")).err());
     faults.extend(auth::oidc::login_blocking_errors(&config.oidc));
+    faults.extend(notifications::settings_errors(config));
     faults
 }
 

@@ -227,6 +227,14 @@ async fn stored_heads(store: &Store, sql: &str, args: &[Arg]) -> Result<Vec<Stor
     Ok(checked::read(store, "tntt", sql, args).await?.iter().map(stored).collect())
 }
 
+/// Returns the number of entries in each chain, including archived ones.
+///
+/// # Errors
+/// The database failed.
+pub async fn lengths(store: &Store) -> Result<BTreeMap<String, i64>, Error> {
+    Ok(heads(store).await?.into_iter().map(|stored| (stored.head.chain, stored.head.seq)).collect())
+}
+
 /// Returns the signed head (last sequence number and hash) of every ledger chain that has entries, ordered by chain name.
 pub(crate) async fn heads(store: &Store) -> Result<Vec<StoredHead>, Error> {
     stored_heads(store, "SELECT chain, seq, hash, signature FROM ledger_head WHERE seq > 0 ORDER BY chain", &[]).await
