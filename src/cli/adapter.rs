@@ -5,7 +5,7 @@ mod docs;
 mod lint;
 pub(super) mod new;
 mod reread;
-mod run;
+pub(super) mod run;
 mod test;
 
 use std::{collections::BTreeMap, path::Path, process::ExitCode};

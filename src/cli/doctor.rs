@@ -13,16 +13,21 @@ pub(super) struct Args {
     /// Check before installation, when tables, keys and queues need not exist yet.
     #[arg(long)]
     pre: bool,
+    /// Instead, test this system's adapter against its database or API. The source is only read, and the report has no values.
+    #[arg(long, value_name = "SYSTEM", conflicts_with = "pre")]
+    source: Option<String>,
+    /// The number of rows that `--source` reads from each table or endpoint.
+    #[arg(long, default_value_t = 1_000, requires = "source", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    rows: u32,
     #[command(flatten)]
     format: output::Format,
 }
 
 pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode> {
-    let mut findings = doctor::examine(global.config.as_deref(), global.data.as_deref(), args.pre).await;
-    // Skip this check if the database is unavailable, to avoid a second timeout.
-    if !args.pre && !findings.iter().any(|finding| finding.code == doctor::STORE_AWAY) {
-        findings.extend(drifts(global).await);
-    }
+    let findings = match &args.source {
+        Some(system) => Box::pin(super::doctor_source::examine(global, system, args.rows as usize)).await?,
+        None => Box::pin(examine_hub(global, args.pre)).await,
+    };
     if args.format.is_json() {
         output::json(&findings)?;
     } else {
@@ -31,6 +36,15 @@ pub(super) async fn run(global: &Global, args: Args) -> anyhow::Result<ExitCode>
         output::say!("{} ok, {} warnings, {} errors", count(Status::Ok), count(Status::Warn), count(Status::Fail));
     }
     Ok(output::exit_code_for(findings.iter().any(|finding| finding.status == Status::Fail)))
+}
+
+async fn examine_hub(global: &Global, pre: bool) -> Vec<Finding> {
+    let mut findings = doctor::examine(global.config.as_deref(), global.data.as_deref(), pre).await;
+    // Skip this check if the database is unavailable, to avoid a second timeout.
+    if !pre && !findings.iter().any(|finding| finding.code == doctor::STORE_AWAY) {
+        findings.extend(drifts(global).await);
+    }
+    findings
 }
 
 /// Returns schema drift warnings: columns in a source system's latest data that its adapter does not know, and columns that

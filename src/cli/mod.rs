@@ -29,6 +29,7 @@ mod disaster;
 mod disclosure;
 mod dispute;
 mod doctor;
+mod doctor_source;
 mod global;
 mod hangup;
 mod help;

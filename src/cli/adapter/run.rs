@@ -59,6 +59,15 @@ pub(super) async fn run(global: &Global, dir: &Path, args: Args) -> anyhow::Resu
     }
 }
 
+/// Fails for a system that pushes its rows or sends files.
+pub(in crate::cli) fn ensure_queryable(spec: &AdapterSpec) -> Result<(), Fault> {
+    if spec.kind == SourceKind::File || spec.kind.is_sent() {
+        let message = format!("`{}` cannot be queried, because it pushes its rows or sends files", spec.slug);
+        return Err(Fault::new(NOT_QUERYABLE, message).hint("pass a file or request body that it sent to `adapter run --input`"));
+    }
+    Ok(())
+}
+
 /// The state of a dry run, which maps rows and prints the resulting events and errors.
 struct Mapping {
     spec: AdapterSpec,
@@ -160,13 +169,7 @@ impl Mapping {
     /// Reads the source object (table or API endpoint) named `object`, or all of them if it is `None`.
     async fn live(&mut self, config: &Config, object: Option<&str>, limit: usize) -> anyhow::Result<ExitCode> {
         let spec = self.spec.clone();
-        if spec.kind == SourceKind::File || spec.kind.is_sent() {
-            let fault = Fault::new(
-                NOT_QUERYABLE,
-                format!("`{}` cannot be queried, because it pushes its rows or sends files", spec.slug),
-            );
-            return Err(fault.hint("pass a file or request body that it sent with --input").into());
-        }
+        ensure_queryable(&spec)?;
         if let Some(name) = object.filter(|name| spec.object(name).is_none()) {
             select_object(&spec, Path::new(""), Some(name))?;
         }

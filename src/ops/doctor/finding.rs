@@ -77,7 +77,7 @@ impl Finding {
     }
 
     /// Converts an error from another component into a failed finding. The hint defaults to the manual's advice for the code.
-    pub(super) fn fault(category: Category, fault: &Fault) -> Self {
+    pub fn fault(category: Category, fault: &Fault) -> Self {
         let without_hint = Fault { expected: fault.expected.clone(), hint: None, ..fault.clone() };
         let text = without_hint.to_string();
         let message = text.strip_prefix(&format!("{}", fault.code)).unwrap_or(&text).trim_start_matches([':', ' ']).to_owned();
