@@ -2,7 +2,7 @@
 
 use std::{
     fmt,
-    io::{ErrorKind, Write},
+    io::{ErrorKind, IsTerminal, Write},
     path::Path,
     process::ExitCode,
     sync::atomic::{AtomicBool, Ordering},
@@ -20,6 +20,9 @@ pub(super) const NO_STORE: Code = Code::new(1003);
 pub(super) const NOT_FOUND: Code = Code::new(1004);
 /// The command needs confirmation or a more precise selection before it acts.
 pub(super) const NOT_CONFIRMED: Code = Code::new(1005);
+
+/// The list of error codes in the manual that the packages install.
+const ERRORS_PAGE: &str = "/usr/share/civilhub/manual/en/errors.html";
 
 /// Width of tables that do not go to a terminal.
 const WIDTH: u16 = 160;
@@ -155,6 +158,11 @@ pub(crate) fn fault_lines(faults: &[Fault]) {
 pub(crate) fn report(faults: &[Fault]) {
     for fault in faults {
         print_stderr(format_args!("error {fault}"));
+    }
+    // Scripts parse standard error, so only a terminal gets the link.
+    if let Some(first) = faults.first().filter(|_| std::io::stderr().is_terminal()) {
+        let page = if Path::new(ERRORS_PAGE).is_file() { &format!("file://{ERRORS_PAGE}") } else { "docs/errors.md" };
+        print_stderr(format_args!("see {page}#{}", first.code.to_string().to_lowercase()));
     }
 }
 

@@ -85,6 +85,7 @@ pub const INVALID_CHOICE: Code = Code::new(8317);
 /// The state shared by all console pages.
 pub struct Console {
     pub(crate) hub: Arc<Hub>,
+    has_manual: bool,
     stewardship_service: OnceLock<StewardshipService>,
     dashboard: Mutex<dashboard::DashboardCache>,
     /// Notified on each dashboard access, to wake the background refresh.
@@ -116,6 +117,7 @@ impl Console {
         let console = Arc::new(Self {
             // This cannot fail here, because a hub with invalid settings does not start.
             provider: oidc::provider(&hub.config.oidc).unwrap_or_default(),
+            has_manual: hub.config.paths.manual.is_dir(),
             hub,
             stewardship_service: OnceLock::new(),
             dashboard: Mutex::default(),

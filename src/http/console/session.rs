@@ -59,6 +59,7 @@ impl FromRequestParts<Arc<Console>> for Viewer {
                     session: id,
                     table_params,
                     partner,
+                    has_manual: console.has_manual,
                     ..anonymous
                 };
                 if viewer.is_blocked_from(parts.uri.path()) {

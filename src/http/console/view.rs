@@ -91,7 +91,11 @@ pub(super) fn error_message(lang: Lang, fault: &Fault) -> String {
 /// Renders an error as a page, with its code and a matching HTTP status.
 pub(super) fn fault(viewer: &Viewer, fault: &Fault) -> Response {
     let (lang, message) = (viewer.lang, error_message(viewer.lang, fault));
-    let page = Page::new(lang.t("操作未完成", "The action failed")).note("bad", message.as_str());
+    let mut page = Page::new(lang.t("操作未完成", "The action failed")).note("bad", message.as_str());
+    if let Some(url) = viewer.manual(&format!("errors.html#{}", fault.code.to_string().to_lowercase())) {
+        let rows = vec![vec![Cell::link(fault.code.to_string(), url.as_str())]];
+        page = page.table(lang.t("操作手册", "Manual"), &[lang.t("错误代码", "error code")], rows);
+    }
     let mut response = render(viewer, page, status(fault));
     // Another site must not be able to fill in a form for the user.
     if fault.code != super::FOREIGN_FORM {

@@ -46,6 +46,8 @@ pub(super) struct Viewer {
     pub rejected_form: Option<Arc<RejectedForm>>,
     /// The reason for which this page is unmasked. The page must write the access to the audit log.
     pub unmask_reason: Option<String>,
+    /// Whether the manual is installed, so that pages may link to it.
+    pub has_manual: bool,
 }
 
 /// Counts of pending work items by kind, within the viewer's division.
@@ -82,12 +84,18 @@ impl Viewer {
             flash: String::new(),
             rejected_form: parts.extensions.get().cloned(),
             unmask_reason: None,
+            has_manual: false,
         }
     }
 
     /// Returns the path prefix of the site that the user is on.
     pub fn base(&self) -> &'static str {
         site::base_of(&self.path)
+    }
+
+    /// Returns the URL of a page of the manual in the user's language, or `None` if the user cannot reach the manual.
+    pub fn manual(&self, page: &str) -> Option<String> {
+        (self.has_manual && !self.is_in_portal()).then(|| format!("/console/manual/{}/{page}", self.lang.t("zh", "en")))
     }
 
     pub fn is_in_portal(&self) -> bool {
