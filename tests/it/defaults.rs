@@ -66,7 +66,7 @@ fn province_wide_access_must_be_asked_for() {
     fs::write(&password, "a password of twelve or more").unwrap();
     let (folder, password) = (data.to_str().unwrap(), password.to_str().unwrap());
     program::expect(0, &["migrate", "--data", folder]);
-    Keys::load_or_create(&data.join("keys.toml")).unwrap();
+    Keys::load_or_create(&data.join("keys.toml"), settings::Suite::Aes).unwrap();
     let add = |name: &str, division: &[&str]| {
         let arguments = ["console", "user", "add", name, "--role", "viewer", "--password-file", password, "--data", folder];
         program::run(&[&arguments, division].concat()).code

@@ -130,7 +130,7 @@ const LOCAL: &[Case] = &[
         hint: "key file",
         inject: |site| {
             fs::remove_file(site.data().join("keys.toml")).unwrap();
-            settings::keys::Keys::load_or_create(&site.data().join("keys.toml")).unwrap();
+            settings::keys::Keys::load_or_create(&site.data().join("keys.toml"), settings::Suite::Aes).unwrap();
         },
     },
     Case {

@@ -30,7 +30,7 @@ const LISTS: [(&str, i64, &str, &str); 3] = [
 #[tokio::test]
 async fn truncated_list_warns_on_stderr() {
     let dir = tempfile::tempdir().unwrap();
-    Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
+    Keys::load_or_create(&dir.path().join("keys.toml"), settings::Suite::Aes).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
     for (arguments, limit, table, row) in LISTS {
         let sql = format!(

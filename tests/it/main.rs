@@ -23,6 +23,7 @@ mod crash;
 mod defaults;
 mod deliver;
 mod demo;
+mod deployment;
 mod disaster;
 mod disclosure;
 mod docs;

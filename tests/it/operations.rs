@@ -117,7 +117,7 @@ async fn tap_on_the_embedded_bus_consumes_nothing() {
         expect(code, &["tap", queue, "--data", dir.path().to_str().unwrap()]);
     }
     // Once a database exists, an unmasked tap is written to the audit log.
-    settings::keys::Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
+    settings::keys::Keys::load_or_create(&dir.path().join("keys.toml"), settings::Suite::Aes).unwrap();
     let store = db::Store::open(&settings::sqlite::url(&dir.path().join("hub.db"))).await.unwrap();
     store.migrate().await.unwrap();
     assert_eq!((tap(&["--masked"]).len(), tap(&[]).len()), (2, 2));

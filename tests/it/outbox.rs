@@ -227,7 +227,8 @@ async fn messages_keep_their_order_in_a_move_to_postgres() {
 #[tokio::test(flavor = "multi_thread")]
 async fn tap_shows_waiting_deliveries_or_arriving_ones_without_consuming_them() {
     let dir = tempfile::tempdir().unwrap();
-    let (data, keys) = (dir.path().to_str().unwrap(), Keys::load_or_create(&dir.path().join("keys.toml")).unwrap());
+    let (data, keys) =
+        (dir.path().to_str().unwrap(), Keys::load_or_create(&dir.path().join("keys.toml"), settings::Suite::Aes).unwrap());
     let outbox = Outbox::new(Store::scratch(dir.path()).await.unwrap(), keys, 2);
     let ids = |stdout: &str| -> Vec<String> {
         stdout.lines().map(|line| serde_json::from_str::<Value>(line).unwrap()["id"].as_str().unwrap().to_owned()).collect()

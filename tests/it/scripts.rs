@@ -54,7 +54,7 @@ const CASES: &[(&str, i32, &str)] = &[
 async fn unknown_or_empty_arguments_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().to_str().unwrap();
-    Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
+    Keys::load_or_create(&dir.path().join("keys.toml"), settings::Suite::Aes).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
     // A partner whose file was removed.
     let sql = "INSERT INTO backfill (id, partner, agreement, since, state, last, pack, slot, seen, sent, asked_at, at) \

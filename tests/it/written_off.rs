@@ -17,7 +17,7 @@ async fn count_at_source(store: &Store, records: i64) {
 #[tokio::test]
 async fn gap_is_written_off_once_and_hides_no_later_gap() {
     let dir = tempfile::tempdir().unwrap();
-    let keys = Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
+    let keys = Keys::load_or_create(&dir.path().join("keys.toml"), settings::Suite::Aes).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
     let run = |code, arguments: &[&str]| expect(code, &[arguments, &["--data", dir.path().to_str().unwrap()]].concat());
     let write_off = |code, reason: &str| run(code, &["books", "write-off", "toy", "--date", DAY, "--by", "", "--reason", reason]);

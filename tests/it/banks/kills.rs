@@ -36,7 +36,7 @@ async fn kills_keep_query_numbers_stable_and_reports_unique() {
     let agreements = Agreements::load(&config.paths.partners, &AgreementKeys::new([7; 32]).with_lookup(|_| None)).unwrap();
     let books = VerificationStore {
         store,
-        keys: Keys::load_or_create(&config.key_file()).unwrap(),
+        keys: Keys::load_or_create(&config.key_file(), settings::Suite::Aes).unwrap(),
         providers: ProviderRegistry::new(&agreements),
     };
     let ask = async |place: usize| {

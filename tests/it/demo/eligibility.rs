@@ -29,7 +29,7 @@ pub async fn assert_finds_every_person(data: &Path) {
     let answers = check_eligibility(data, &names);
     assert_eq!(answers.len(), names.len());
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
-    let keys = Keys::load_or_create(&data.join("keys.toml")).unwrap();
+    let keys = Keys::load_or_create(&data.join("keys.toml"), settings::Suite::Aes).unwrap();
     let index = StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
     let mut found = BTreeMap::new();
     for ((number, name), answer) in names.iter().zip(&answers) {

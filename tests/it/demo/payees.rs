@@ -12,7 +12,7 @@ use settings::keys::Keys;
 /// Checks that few persons consist of payment lines alone, and that no line is linked to somebody else's ID number.
 pub async fn assert_linked_to_their_beneficiaries(data: &Path) {
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
-    let keys = Keys::load_or_create(&data.join("keys.toml")).unwrap();
+    let keys = Keys::load_or_create(&data.join("keys.toml"), settings::Suite::Aes).unwrap();
     let index = StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
     let mut truth = csv::Reader::from_path(data.join("province/truth/persons.csv")).unwrap();
     let lines = truth.records().map(Result::unwrap).filter(|line| &line[4] == "fund-payment");

@@ -83,7 +83,7 @@ fn kind(system: &str) -> String {
 
 async fn dead_letters(data: &Path) -> Vec<Refused> {
     let store = Store::open(&format!("sqlite://{}", data.join("hub.db").display())).await.unwrap();
-    let keys = Keys::load_or_create(&data.join("keys.toml")).unwrap();
+    let keys = Keys::load_or_create(&data.join("keys.toml"), settings::Suite::Aes).unwrap();
     let rows = store.read("SELECT system, dataset, faults, body FROM dead WHERE state = 'rejected'", &[]).await.unwrap();
     store.close().await;
     rows.iter()

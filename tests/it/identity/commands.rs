@@ -28,7 +28,7 @@ const DELETED: &str = "INSERT INTO fence (object_id, sequence, said, event_id) V
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ledger_names_the_user_and_root_skips_a_forged_head() {
     let dir = tempfile::tempdir().unwrap();
-    let keys = Keys::load_or_create(&dir.path().join("keys.toml")).unwrap();
+    let keys = Keys::load_or_create(&dir.path().join("keys.toml"), settings::Suite::Aes).unwrap();
     let store = Store::open(&tables::sqlite(&dir.path().join("hub.db"))).await.unwrap();
     let index = StoreIndex::new(store.clone(), IdentityKeys::of(&keys)).unwrap();
     let person =
