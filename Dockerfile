@@ -1,27 +1,24 @@
 # syntax=docker/dockerfile:1
-# The image of civilhub: the program, the libraries it is linked with, authorities, and the files of the product. No shell.
+# The civilhub image has the binary, its libraries, CA certificates and the product's files. It has no shell.
 #
 #   docker build -t civilhub .
 #
-# For both kinds of processors: docker buildx build --platform linux/amd64,linux/arm64 …
-# Without network: scripts/release/vendor.sh first, then  docker build --network=none -t civilhub .
-# With sources through ODBC: --build-arg FEATURES=kafka,odbc --target odbc  (needs the network; Debian under it, for drivers)
+# For both architectures:   docker buildx build --platform linux/amd64,linux/arm64 …
+# Without a network:        scripts/release/vendor.sh, then docker build --network=none -t civilhub .
+# With ODBC drivers:        docker build --target odbc -t civilhub-odbc .
+# With the manual:          make manual, before any of these
 
 ARG RUST_IMAGE=rust:1.100-bookworm
 
 FROM ${RUST_IMAGE} AS build
 ARG FEATURES="kafka"
 WORKDIR /src
-# hadolint ignore=DL3008
-RUN case ",${FEATURES}," in *,odbc,*) \
-      apt-get -qq update && apt-get -qq install --yes --no-install-recommends unixodbc-dev && rm -rf /var/lib/apt/lists/* ;; \
-    esac
 COPY . .
 RUN scripts/release/image_build.sh "${FEATURES}" \
     && scripts/release/sbom.py /tmp/papers "${FEATURES}" \
     && scripts/release/image_tree.sh target/release/civilhub /tmp/papers /image
 
-# Makers' drivers are packages and libraries for a common system: an image of your own begins with this one.
+# ODBC drivers and PKCS#11 modules need a full distribution. Use this image as the base for those of other vendors.
 FROM debian:bookworm-slim AS odbc
 # hadolint ignore=DL3008
 RUN apt-get -qq update \

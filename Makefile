@@ -18,7 +18,7 @@ help: ## List the targets
 	@$(call describe,.)
 
 demo: ## Run the whole province in one process
-	cargo run -- demo
+	CIVILHUB__PATHS__MANUAL=target/manual cargo run -- demo
 
 local-hub: ## Run each role as a local process, with RabbitMQ and PostgreSQL
 	scripts/servers/local_hub.sh
@@ -46,8 +46,14 @@ fmt: ## Format the Rust code
 chart: ## Lint and test the Helm chart
 	scripts/chart/chart.sh
 
-package: ## Build the Debian package, then install and upgrade it on a bare Debian 12 (needs root)
+manual: ## Build the manual as a static site in target/manual
+	scripts/docs/manual.sh target/manual
+
+package: ## Build the Debian and RPM packages, and test their installation (needs root and micromamba)
 	scripts/release/package.sh
+
+bundle: ## Pack the packages, chart, manual, SBOM and checksums for an offline site
+	scripts/release/bundle.sh
 
 image-smoke: ## Run the files of the container image in a chroot (needs root)
 	scripts/release/image_smoke.sh
@@ -56,7 +62,7 @@ lint: lint/$(call variant,clippy) ## Run one static check
 
 lint/clippy: ## Clippy, with and without the optional features (default)
 	cargo clippy -- -D warnings
-	cargo clippy --workspace --all-targets --features odbc,kafka,faults -- -D warnings
+	cargo clippy --workspace --all-targets --features kafka,faults -- -D warnings
 
 lint/scripts: ## ruff, mypy, shellcheck and tsc on scripts that are not exempt
 	scripts/ci/lint_scripts.sh

@@ -32,6 +32,7 @@ install -D -m 644 -t "$tree/usr/share/doc/civilhub" "$papers"/*
 share=$tree/usr/share/civilhub
 mkdir -p "$share"
 tar c --exclude=samples --exclude=examples adapters schemas config | tar x -C "$share" --no-same-owner
+[ ! -d target/manual ] || cp -r target/manual "$share/"
 find "$share" -type d -exec chmod 755 {} +
 find "$share" -type f -exec chmod 644 {} +
 

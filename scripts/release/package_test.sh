@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Installs the package on a bare Debian 12, as docs/install.md says, until a record has arrived; then a higher version over it, then
-# removal and purge. The Debian is a folder with a systemd, processes and a network of its own, which end with this script.
+# Installs a Debian or RPM package on a bare Debian 12 as docs/install.md says, and waits for a record. It then tests an upgrade
+# and the removal. The system is a folder with its own systemd, processes and network, and has no unixODBC.
 # Usage: package_test.sh PACKAGE
 set -euo pipefail
 [ "$(id -u)" = 0 ] || exec sudo "$0" "$@"
@@ -23,7 +23,10 @@ fail() { echo "package_test.sh: $*" >&2; on journalctl --unit civilhub --no-page
 
 step "a bare Debian 12"
 # What the package needs comes with the tree: later there is no network.
-needs=$(dpkg-deb --field "$package" Depends | sed 's/([^)]*)//g; s/ //g')
+case $package in
+  *.rpm) needs=rpm,passwd ;;
+  *) needs=$(dpkg-deb --field "$package" Depends | sed 's/([^)]*)//g; s/ //g') ;;
+esac
 mmdebstrap --quiet --variant=minbase --include="$needs,dbus,sudo,systemd-sysv" bookworm "$tree"
 echo "127.0.0.1 localhost $(hostname)" >"$tree/etc/hosts"
 install -D -m 644 adapters/funeral/samples/hh.170703.dbf "$tree/mnt/exchange/HH201707.DBF"
@@ -49,6 +52,8 @@ done
 step "from the package to the first record, as the page says"
 job=$(awk '/<!-- job: package -->/ { found = 1; getline; next } /^```/ { found = 0 } found' docs/install.md)
 [ -n "$job" ] || fail "docs/install.md has no job \`package\`"
+# Debian's rpm database is empty, so it knows no package that provides the C library.
+[[ $package != *.rpm ]] || job="rpm --install --nodeps civilhub-*.rpm"$'\n'${job#*$'\n'}
 # The last line looks at the books, which takes a few seconds to be worth it.
 # With the umask of a hardened server.
 on bash -euxc "umask 077; ${job%$'\n'*}" >&2 || fail "the page does not hold"
@@ -60,6 +65,7 @@ done
 on bash -euxc "${job##*$'\n'}"
 [ "$(rights /etc/civilhub/secrets.env)" = "640 root:civilhub" ] || fail "secrets: $(rights /etc/civilhub/secrets.env)"
 [ "$(rights /var/lib/civilhub)" = "700 civilhub:civilhub" ] || fail "data: $(rights /var/lib/civilhub)"
+[ -s "$tree/usr/share/civilhub/manual/zh/index.html" ] || fail "the manual is missing"
 told=$(on systemd-analyze verify --man=no civilhub.service civilhub@router.service 2>&1) || fail "$told"
 [ -z "$told" ] || fail "$told"
 
@@ -73,6 +79,19 @@ step "a higher version over it"
 on chmod 711 /var/lib/civilhub
 before=$(books)
 configuration=$(md5sum "$tree/etc/civilhub/civilhub.toml")
+if [[ $package == *.rpm ]]; then
+  on sh -c 'rpm --upgrade --force --nodeps civilhub-*.rpm'
+  [ "$(md5sum "$tree/etc/civilhub/civilhub.toml")" = "$configuration" ] || fail "the configuration was replaced"
+  case $(process) in 0 | "$first") fail "the service was not restarted" ;; esac
+  [ "$(rights /var/lib/civilhub)" = "711 civilhub:civilhub" ] || fail "data: $(rights /var/lib/civilhub)"
+  [ "$(books)" = "$before" ] || fail "the reconciliation differs: $(books)"
+  step "removal"
+  on rpm --erase civilhub
+  [ "$(process)" = 0 ] || fail "the service still runs"
+  [ -s "$tree/var/lib/civilhub/data/hub.db" ] || fail "the removal deleted the data"
+  step "the package is good"
+  exit
+fi
 dpkg-deb --raw-extract "$package" "$work/next"
 sed -i 's/^Version: .*/&+next/' "$work/next/DEBIAN/control"
 echo "# A new line of the package." >>"$work/next/etc/civilhub/secrets.env"
