@@ -35,7 +35,7 @@ else
 check: lint/clippy
 endif
 
-check: lint/scripts ## Check formatting, lints and licences. `make check test` compiles only once
+check: lint/scripts manual ## Check formatting, lints, licences and the manual. `make check test` compiles only once
 	cargo fmt --check
 	scripts/ci/deny.sh
 	scripts/ci/features.sh

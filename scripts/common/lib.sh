@@ -8,7 +8,7 @@ fetched() {
   (
     # Of several that ask at once one fetches.
     flock 9
-    [ -d "$home/$1/bin" ] || micromamba create -y -q -p "$home/$1" -c conda-forge "$1" >&2
+    [ -s "$home/$1/conda-meta/history" ] || micromamba create -y -q -p "$home/$1" -c conda-forge "$1" >&2
   ) 9>"$home/$1.lock"
   echo "$home/$1"
 }

@@ -17,7 +17,7 @@ import secrets
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Generator
+from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any
 
@@ -118,23 +118,17 @@ def generated(url: str, folder: str) -> None:
 
 
 def client(url: str, keyid: str, key_file: str) -> None:
-    import httpx
-
-    sign = signed(keyid, key_file)
-
-    class Signature(httpx.Auth):
-        requires_request_body = True
-
-        def auth_flow(self, request: httpx.Request) -> Generator[httpx.Request, httpx.Response, None]:
-            sign(request, request.content or None)
-            yield request
+    # The signing hook is the one that the manual shows.
+    page = (pathlib.Path(__file__).resolve().parents[2] / "docs/partner-api.md").read_text("utf-8")
+    manual: dict[str, Any] = {}
+    exec(page.split("<!-- signer -->\n```python\n")[1].split("```")[0], manual)
 
     with tempfile.TemporaryDirectory() as folder:
         generated(url, folder)
         from partner_api import AuthenticatedClient
 
         # The client wants to fill the header by itself; the signature takes its place.
-        hook = {"auth": Signature()}
+        hook = {"auth": manual["Signer"](keyid, key_file)}
         with AuthenticatedClient(url, token="", auth_header_name="signature", httpx_args=hook) as caller:
             fetch(caller)
             settle(caller)

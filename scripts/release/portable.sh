@@ -10,9 +10,10 @@ here=$(dirname "${BASH_SOURCE[0]}")
 machine=$(uname -m)
 prefix=$(fetched "sysroot_linux-${machine/x86_64/64}=2.28")
 sysroot=$prefix/$machine-conda-linux-gnu/sysroot
+# The machine's own libgcc needs a newer glibc.
+libgcc=$(fetched libgcc)/lib
 if [ "$1" = --run ]; then
-  # The machine's own libgcc needs a newer glibc.
-  exec "$sysroot/lib64/ld-2.28.so" --library-path "$sysroot/lib64:$(fetched libgcc)/lib" "${@:2}"
+  exec "$sysroot/lib64/ld-2.28.so" --library-path "$sysroot/lib64:$libgcc" "${@:2}"
 fi
 
 "$here/../common/install.sh" gcc g++ make perl >&2
@@ -21,8 +22,8 @@ tools=$(dirname "$prefix")/glibc-2.28
 mkdir -p "$tools"
 ln -sfn "$sysroot" "$tools/sysroot"
 for compiler in gcc g++; do
-  printf '#!/bin/sh\nexec %s --sysroot=%s -B%s/usr/lib64 -L%s/usr/lib64 -L%s/lib64 "$@"\n' "$compiler" \
-    "$tools/sysroot"{,,,} >"$tools/$compiler"
+  printf '#!/bin/sh\nexec %s --sysroot=%s -B%s/usr/lib64 -L%s/usr/lib64 -L%s/lib64 -L%s "$@"\n' "$compiler" \
+    "$tools/sysroot"{,,,} "$libgcc" >"$tools/$compiler"
   chmod +x "$tools/$compiler"
 done
 exec env CC="$tools/gcc" CXX="$tools/g++" "CARGO_TARGET_${machine^^}_UNKNOWN_LINUX_GNU_LINKER=$tools/gcc" "$@"

@@ -156,6 +156,11 @@ enum Command {
     },
 }
 
+/// Returns the definition of the command line, from which the manual's reference is generated.
+pub fn command() -> clap::Command {
+    Cli::command()
+}
+
 /// Parses the command line, runs the command and returns its exit code.
 pub fn run() -> ExitCode {
     let matches = help::grouped(Cli::command()).try_get_matches();

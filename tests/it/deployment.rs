@@ -62,3 +62,19 @@ impl Site {
         hub
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn installed_manual_is_served_and_nothing_beside_it() {
+    let mut site = Site::new();
+    std::fs::create_dir_all(site.path("manual/zh")).unwrap();
+    std::fs::write(site.path("manual/zh/index.html"), "手册").unwrap();
+    std::fs::write(site.path("secret"), "secret").unwrap();
+    site.set("CIVILHUB__PATHS__MANUAL", "manual");
+    let port = crate::support::reserved_port();
+    let address = port.local_addr().unwrap().to_string();
+    site.set("CIVILHUB__HTTP__LISTEN", &address);
+    let _hub = site.serve("api");
+    let get = async |path: &str| reqwest::get(format!("http://{address}/console/manual/{path}")).await.unwrap();
+    assert_eq!(get("zh/index.html").await.text().await.unwrap(), "手册");
+    assert_eq!(get("..%2fsecret").await.status(), 404);
+}

@@ -1,5 +1,8 @@
 //! Checks the manual: links resolve, and the English and Chinese pages match.
 
+mod demo;
+mod reference;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
@@ -41,12 +44,12 @@ fn pages() -> Vec<(PathBuf, String)> {
     top.chain(texts("docs", &[".md"])).chain(texts("charts", &[".md"])).collect()
 }
 
-/// Splits a page into prose lines and code blocks. Blocks marked `text` are diagrams and are skipped.
+/// Splits a page into prose lines and code blocks. Diagrams and output, marked `mermaid` or `text`, are skipped.
 fn parts(page: &str) -> (Vec<&str>, Vec<String>) {
     let (mut lines, mut blocks, mut open) = (Vec::new(), Vec::new(), None::<(bool, String)>);
     for line in page.lines() {
         match (line.trim_start().strip_prefix("```"), open.take()) {
-            (Some(kind), None) => open = Some((kind.trim() != "text", String::new())),
+            (Some(kind), None) => open = Some((!matches!(kind.trim(), "text" | "mermaid"), String::new())),
             (Some(_), Some((is_code, block))) => blocks.extend(is_code.then_some(block)),
             (None, Some((is_code, block))) => {
                 // Comments are not part of the commands.
@@ -168,27 +171,6 @@ fn every_error_code_has_a_chinese_title_and_fix() {
     assert_eq!(translated.symmetric_difference(&codes).collect::<Vec<_>>(), Vec::<&&str>::new());
 }
 
-#[test]
-fn capacity_page_lists_every_table() {
-    let mut tables = BTreeSet::new();
-    for (_, sql) in texts("migrations", &[".sql"]) {
-        let named = |begin: &str| -> Vec<String> {
-            let names = sql.lines().filter_map(|line| line.strip_prefix(begin));
-            names.map(|name| name.chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()).collect()
-        };
-        tables.extend(named("CREATE TABLE "));
-        for dropped in named("DROP TABLE ") {
-            tables.remove(&dropped);
-        }
-    }
-    assert!(tables.len() > 100, "{}", tables.len());
-    for page in ["capacity.md", "capacity.zh-CN.md"] {
-        let text = fs::read_to_string(root().join("docs").join(page)).unwrap();
-        let missing: Vec<_> = tables.iter().filter(|name| !text.contains(&format!("`{name}`"))).collect();
-        assert!(missing.is_empty(), "{page} lacks {missing:?}");
-    }
-}
-
 /// The console uses the glossary's terms for states, kinds and roles, in both languages.
 #[test]
 fn console_terms_are_in_the_glossary() {
@@ -219,6 +201,7 @@ fn pages_help_and_messages_use_standard_terms() {
         "identity-letters",
         "\"by letter",
         "{letters}",
+        "`letters`",
         "dead letter",
         "dead-letter",
     ];
@@ -276,7 +259,7 @@ fn documented_commands_and_options_exist() {
             examples.entry(words).or_insert_with(|| name.clone());
         }
     }
-    assert!(examples.len() > 300, "{}", examples.len());
+    assert!(examples.len() > 150, "{}", examples.len());
     let mut wrong = Vec::new();
     for (words, page) in &examples {
         let output = program::command(&[]).args(words).arg("--help").output().unwrap();

@@ -425,12 +425,12 @@ async fn assert_envelope_handling(harness: &Harness) {
     assert_eq!((status, String::from_utf8(bytes).unwrap().contains("<s:Value>s:Sender</s:Value>")), (400, true));
 }
 
-/// Runs the commands in docs/settlement.md.
+/// Runs the commands in docs/hospitals.md.
 #[test]
 fn settlement_guide_commands_work() {
     use std::{os::unix::fs::symlink, path::Path, process::Command};
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = std::fs::read_to_string(root.join("docs/settlement.md")).unwrap();
+    let page = std::fs::read_to_string(root.join("docs/hospitals.md")).unwrap();
     let block = page.split("<!-- engineer -->\n```sh\n").nth(1).unwrap().split("```").next().unwrap();
     let reserved = crate::support::reserved_port();
     let port = reserved.local_addr().unwrap().port();

@@ -1,4 +1,4 @@
-//! A developer adds a second version of a dataset, as docs/adapters.md says.
+//! A developer adds a second version of a dataset, as docs/own-dataset.md says.
 
 use std::{fs, path::Path, process::Command};
 

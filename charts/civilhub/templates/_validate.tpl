@@ -137,7 +137,7 @@
 {{- if regexMatch "[a-z][a-z0-9+]*://[^\\s/:@\"']*:[^\\s/@\"']+@" $text -}}
 {{- $faults = append $faults (printf "`%s` holds an address with a password: put it into a Secret" $place) -}}
 {{- end -}}
-{{- if regexMatch "wh(sec|sk)_[A-Za-z0-9+/=]{16,}|PRIVATE KEY-----|(?m)^\\s*(hmac|aes|ledger)\\s*=\\s*\"[0-9a-fA-F]{64}\"" $text -}}
+{{- if regexMatch "wh(sec|sk)_[A-Za-z0-9+/=]{16,}|PRIVATE KEY-----|(?m)^\\s*(hmac|aes|sm4|ledger)\\s*=\\s*\"[0-9a-fA-F]{32,64}\"" $text -}}
 {{- $faults = append $faults (printf "`%s` holds a key: put it into a Secret and mount it as a file" $place) -}}
 {{- else if and (not (hasSuffix ".vrl" $place)) (regexMatch "(?mi)(^|[\\s{,])[a-z0-9_.]*(secret|secret_access_key|token|password)\\s*=\\s*[\"']+[^\"'\\s]|[;?&](pwd|password)=[{]?[^;&\"'\\s{}]|(secret|secret_access_key|token|password)\",\"value\":\"[^\"/\\s][^\"\\s]*\"" $text) -}}
 {{- $faults = append $faults (printf "`%s` holds a secret, token or password: put it into a Secret, and name its file or its variable as ${NAME}" $place) -}}

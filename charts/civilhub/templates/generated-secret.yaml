@@ -5,8 +5,9 @@
 {{- $new := dict }}
 {{- if $hasDatabase }}
 {{- $keys := "" }}
-{{- range list "hmac" "aes" "ledger" }}
-{{- $keys = printf "%s%s = %q\n" $keys . (randBytes 32 | sha256sum) }}
+{{- $cipher := ternary "sm4" "aes" (regexMatch `(?m)^\s*(keys\.)?suite\s*=\s*["']sm4["']` (include "civilhub.configText" .)) }}
+{{- range list "hmac" $cipher "ledger" }}
+{{- $keys = printf "%s%s = %q\n" $keys . (randBytes 32 | sha256sum | trunc (ternary 32 64 (eq . "sm4"))) }}
 {{- end }}
 {{- $_ := set $new "keys.toml" (printf "%sids = 2\n" $keys | b64enc) }}
 {{- $_ := set $new "postgresql-password" (randAlphaNum 32 | b64enc) }}

@@ -8,6 +8,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import textwrap
 import time
 import unittest
 from collections.abc import Callable
@@ -81,6 +82,9 @@ class QuickStart(unittest.TestCase):
 
         api = pods["api"]
         commands = re.search(r"^  now=.*?/in/hotline/event$", notes, re.DOTALL | re.MULTILINE)[0]
+        tutorial = (SOURCES / "docs/first-install.md").read_text()
+        self.assertIn(textwrap.dedent(commands), tutorial)
+        self.assertIn("--set postgresql.enabled=true --set rabbitmq.enabled=true", tutorial)
         commands = commands.replace("127.0.0.1:8080", api["CIVILHUB__HTTP__LISTEN"])
         run("bash", "-ec", commands, env={**os.environ, "secret": secrets(self.where)["hotline-secret"]})
 

@@ -78,7 +78,7 @@ def container(manifests, role):
 
 def metric_names():
     """Every metric that the hub has, from the table that is made from its code."""
-    table = (SOURCES / "docs/telemetry.md").read_text().split("<!-- metrics -->")[1]
+    table = (SOURCES / "docs/reference/metrics.md").read_text()
     return set(re.findall(r"^\| `(\w+)` \|", table, re.M))
 
 

@@ -59,8 +59,8 @@ class Documentation(unittest.TestCase):
         return done.stdout + done.stderr
 
     def test_the_values_are_good_and_the_first_record_arrives(self) -> None:
-        self.bash(block("", "mkdir -p partners"))
-        told = self.bash(block("", "scripts/chart/chart_config.py"))
+        self.bash(block("sh", "mkdir -p partners"))
+        told = self.bash(block("sh", "scripts/chart/chart_config.py"))
         self.assertEqual(told.strip(), "good: 5 pods", "neither a fault nor a dataset without a receiver")
         manifests = parse((self.home / "hub.yaml").read_text())
         pod = next(p for p in (chart_pod.Pod(m, manifests) for m in manifests if m["kind"] == "Deployment") if p.role == "adapters")

@@ -119,7 +119,7 @@ fn key(scheme: Signing, secret: &SecretString) -> Result<Key, Fault> {
         Signing::Ed25519 => ("whsk_", "`whsk_` and base64 of 32 bytes"),
         Signing::HmacSha256 => ("whsec_", "`whsec_` and base64 of 24 to 64 bytes"),
     };
-    let bad = || Fault::new(BAD_KEY, "invalid signing key").expected(form).hint("docs/agreements.md explains how to create one");
+    let bad = || Fault::new(BAD_KEY, "invalid signing key").expected(form).hint("docs/webhooks.md explains how to create one");
     let text = secret.expose_secret().trim();
     let bytes = STANDARD.decode(text.strip_prefix(prefix).unwrap_or(text)).map_err(|_| bad())?;
     match scheme {

@@ -55,8 +55,8 @@ mod tests {
 
     #[test]
     fn markdown_links_become_plain_text() {
-        let text = "See [keys](keys.md#change-the-keys), or [this](books.md).";
-        assert_eq!(strip_links(text), "See keys (docs/keys.md#change-the-keys), or this (docs/books.md).");
+        let text = "See [keys](keys.md#rotate-the-keys), or [this](books.md).";
+        assert_eq!(strip_links(text), "See keys (docs/keys.md#rotate-the-keys), or this (docs/books.md).");
         assert_eq!(strip_links("[x] stays"), "[x] stays");
     }
 }

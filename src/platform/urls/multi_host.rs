@@ -119,7 +119,7 @@ pub fn explain_tls_error(error: &str) -> Option<&'static str> {
 }
 
 /// The hint for an error that [`explain_tls_error`] recognises.
-pub const FIX_URL_HINT: &str = "correct the URL or the files that it names (see certificates in docs/servers.md)";
+pub const FIX_URL_HINT: &str = "correct the URL or the files that it names (see docs/tls.md)";
 
 /// The message for an error that [`is_unreadable`] recognises.
 pub const UNREADABLE: &str = "the server rejected the connection with a message that is not UTF-8";

@@ -40,7 +40,7 @@ pub fn try_one(body: Vec<u8>, registry: &SchemaRegistry, agreements: &Agreements
 
 /// Parses a message strictly as a CloudEvent and checks the format of its attributes.
 pub fn parse(body: &[u8]) -> Result<Event, Vec<Fault>> {
-    let hint = "publish structured-mode CloudEvents 1.0 as described in docs/adapters.md#publishing-without-an-adapter";
+    let hint = "publish structured-mode CloudEvents 1.0 as described in docs/publishing.md";
     let not_an_event = |reason: &str| Fault::new(NOT_AN_EVENT, format!("not a CloudEvent of the hub: {reason}")).hint(hint);
     let mut value = json::strict(body, &Limits::default()).map_err(|faults| {
         let mut all = vec![not_an_event("the body is not valid JSON within the hub's limits")];

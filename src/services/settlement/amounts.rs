@@ -200,7 +200,7 @@ fn with_hint(fault: Fault, key: &str, mut known: Vec<&str>) -> Fault {
     let bare = bare(key);
     let key = SOAP_ALIASES.into_iter().find(|(soap, _)| bare.starts_with(*soap)).map_or(key, |(_, field)| field);
     known.retain(|name| !name.is_empty() && (*name != "insurance_type" || bare.contains("ty")));
-    fault.suggest_closest(key, known, "docs/settlement.md lists the fields")
+    fault.suggest_closest(key, known, "docs/reference/settlement.md lists the fields")
 }
 
 /// Rejects fields whose names are close to an amount's name. They are typos, and a missed amount would cost someone money.

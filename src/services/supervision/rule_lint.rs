@@ -14,7 +14,7 @@ use model::{china::codes::CodeLists, event::Dataset, schema::SchemaRegistry};
 use versions::facts::fields_of;
 
 /// The hint for an unknown name that resembles no known name.
-pub(super) const FIELDS_DOC_HINT: &str = "docs/supervision.md lists the datasets and their fields";
+pub(super) const FIELDS_DOC_HINT: &str = "docs/rules.md lists the datasets and their fields";
 
 /// The fields that the hub adds to every fact.
 const ADDED: [&str; 11] =

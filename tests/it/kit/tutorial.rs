@@ -1,20 +1,17 @@
-//! Follows the tutorial in `docs/adapters.md` block by block, in an empty folder.
+//! Follows the tutorial in `docs/first-adapter.md` block by block, in an empty folder.
 //!
 //! A block whose opening line has a path is a file. A `console` block has commands after `$ `, each followed by part of its
-//! expected output. A command must succeed unless it is marked `# exit code 1`.
+//! expected output. A command must succeed unless it is marked `# exit code 1`. The `sh` block delivers the records.
 
-use std::fs;
+use std::{fs, path::Path, process::Command};
 
-use super::{run_in, workspace};
-
-const TITLE: &str = "## A first record in a quarter of an hour";
+use super::run_in;
+use crate::support::program::{self, PROGRAM};
 
 /// Opening line and text of every block of the walk-through.
 fn blocks(page: &str) -> Vec<(String, String)> {
-    let start = page.find(TITLE).expect("the page has no walk-through any more") + TITLE.len();
-    let part = page[start..].split("\n## ").next().unwrap();
     let mut blocks = Vec::new();
-    let mut lines = part.lines();
+    let mut lines = page.lines();
     while let Some(line) = lines.next() {
         if let Some(info) = line.strip_prefix("```") {
             let text: String = lines.by_ref().take_while(|line| *line != "```").map(|line| format!("{line}\n")).collect();
@@ -26,12 +23,16 @@ fn blocks(page: &str) -> Vec<(String, String)> {
 
 #[test]
 fn adapter_tutorial_works_as_written() {
-    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/adapters.md")).unwrap();
-    let dir = workspace(&[]);
+    let page = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/first-adapter.md")).unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let (mut files, mut commands) = (0, 0);
     for (info, text) in blocks(&page) {
         if info == "console" {
             commands += follow(dir.path(), &text);
+            continue;
+        }
+        if info == "sh" {
+            run_shell(dir.path(), &text);
             continue;
         }
         let (_, path) = info.split_once(' ').unwrap_or_else(|| panic!("what is the block `{info}`?"));
@@ -41,9 +42,19 @@ fn adapter_tutorial_works_as_written() {
         files += 1;
     }
     assert!(files >= 3 && commands >= 8, "the walk-through has shrunk: {files} files, {commands} commands");
+    let books = &program::books(&dir.path().join("data"))["night-shelter"];
+    assert!(page.contains(&format!("{} records received and {} delivered", books["received"], books["delivered"])), "{books:?}");
 }
 
-fn follow(dir: &std::path::Path, text: &str) -> usize {
+fn run_shell(dir: &Path, commands: &str) {
+    let path = format!("{}:{}", Path::new(PROGRAM).parent().unwrap().display(), std::env::var("PATH").unwrap());
+    let mut shell = Command::new("bash");
+    shell.args(["-ec", commands]).current_dir(dir).env_clear().env("PATH", path).env("CIVILHUB__HTTP__LISTEN", "127.0.0.1:0");
+    let output = shell.output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+fn follow(dir: &Path, text: &str) -> usize {
     let mut count = 0;
     for part in text.split("$ ").skip(1) {
         let (command, shown) = part.split_once('\n').unwrap_or((part, ""));

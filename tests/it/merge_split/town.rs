@@ -1,4 +1,4 @@
-//! A router with the shipped schemas, a reviewer, and a receiver that handles keys as docs/partners.md describes.
+//! A router with the shipped schemas, a reviewer, and a receiver that handles keys as docs/partner-events.md describes.
 
 use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
 

@@ -3,12 +3,12 @@
 use super::*;
 use crate::support::program::{PROGRAM, command, expect};
 
-/// Runs the onboarding commands of docs/partners.md verbatim.
+/// Runs the onboarding commands of docs/first-delivery.md verbatim.
 #[test]
 fn onboarding_guide_works_as_written_needs_cryptography() {
     use std::process::Command;
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let page = std::fs::read_to_string(root.join("docs/partners.md")).unwrap();
+    let page = std::fs::read_to_string(root.join("docs/first-delivery.md")).unwrap();
     let block = page.split("<!-- newcomer -->\n```sh\n").nth(1).unwrap().split("```").next().unwrap();
     let reserved = crate::support::reserved_port();
     let port = reserved.local_addr().unwrap().port();

@@ -230,7 +230,7 @@ async fn listen_forwards_events_locally_and_resend_repeats_them() {
     department_decrypts_its_matter(&mut sandbox).await;
 }
 
-/// Decrypts a matter's fields with the key from `partner key data` and the recipe in docs/partners.md.
+/// Decrypts a matter's fields with the key from `partner key data` and the recipe in docs/partner-events.md.
 async fn department_decrypts_its_matter(sandbox: &mut Sandbox) {
     let (data, key) = (sandbox.dir.path().join("data"), data_key(sandbox.dir.path()).await);
     let public = sandbox.get("/v1/keys")["keys"][0]["public_key"].as_str().unwrap().to_owned();
@@ -246,7 +246,7 @@ async fn department_decrypts_its_matter(sandbox: &mut Sandbox) {
     if !has("python3", &["-c", "import cryptography"]) {
         return;
     }
-    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/partners.md")).unwrap();
+    let page = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("docs/partner-events.md")).unwrap();
     let recipe = page.split("<!-- decrypt -->\n```python\n").nth(1).unwrap().split("```").next().unwrap();
     let (script, record) = (format!("{recipe}\nimport sys\nprint(decrypt(*sys.argv[1:]))"), &event["data"]["record"]);
     for (field, value, plain) in [

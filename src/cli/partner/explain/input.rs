@@ -64,7 +64,7 @@ pub(super) fn event(
 ) -> Result<Event, Fault> {
     let fault = |message: &str| Fault::new(NOT_EXPLAINED, message);
     if value.get("specversion").is_some() {
-        let invalid = |_| fault("the CloudEvent cannot be read").hint("docs/partners.md has an example");
+        let invalid = |_| fault("the CloudEvent cannot be read").hint("docs/partner-events.md has an example");
         return serde_json::from_value(value).map_err(invalid);
     }
     let named = value.get("dataset").and_then(Value::as_str).map(str::to_owned);

@@ -41,10 +41,7 @@ pub(super) async fn authenticate(
     let Some(site) = site.filter(|site| mac_matches(site, request)) else {
         let fault = rejection("the hospital is not registered, or its signature is wrong").at_column("sign");
         let expected = "hexadecimal HMAC-SHA256 over hospitalId, operation, timestamp and request, joined with line feeds";
-        return Err(fault
-            .expected(expected)
-            .hint("use the newest secret, and see the worked example in docs/settlement.md")
-            .into());
+        return Err(fault.expected(expected).hint("use the newest secret, and see docs/hospital-soap.md").into());
     };
     if !is_timely(&request.timestamp, clock::now().unix_timestamp()) {
         let fault = rejection("the timestamp is invalid or too far from the hub's clock").at_column("timestamp");

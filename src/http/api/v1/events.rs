@@ -48,7 +48,7 @@ fn to_body(api: &Api, caller: &Caller, attributes: &Attributes, entry: &MailboxE
         withheld: Some(wire::Withheld { code: code.to_string(), en: en.to_owned(), zh: zh.to_owned() }),
     };
     if entry.body.is_empty() {
-        return withheld(DAMAGED, "the delivery is damaged", "交付内容已损坏");
+        return withheld(DAMAGED, "the delivery is damaged", "推送内容已损坏");
     }
     if entry.unauthorised {
         let en = "the authorisation was revoked or has expired, or the request is closed";

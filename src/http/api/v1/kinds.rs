@@ -36,7 +36,7 @@ macro_rules! kinds {
 
 kinds! {
     /// The request has no signature.
-    UNSIGNED = Code::new(6610), UNAUTHORIZED false "the request is not signed" "请求未签名" "sign it as described in docs/partners.md, with the RFC 9421 headers signature-input and signature" "按 docs/partners.zh-CN.md 签名：RFC 9421 的 signature-input 和 signature";
+    UNSIGNED = Code::new(6610), UNAUTHORIZED false "the request is not signed" "请求未签名" "sign it as described in docs/partner-api.md, with the RFC 9421 headers signature-input and signature" "按 docs/partner-api.zh-CN.md 签名：RFC 9421 的 signature-input 和 signature";
     /// A signature header is not a valid structured field.
     UNREADABLE = Code::new(6611), UNAUTHORIZED false "the signature cannot be read" "签名头无法解析" "check signature-input, signature and content-digest against RFC 9421 and RFC 9530" "对照 RFC 9421 和 RFC 9530 检查 signature-input、signature 和 content-digest";
     /// The signature does not cover a required component.
@@ -46,8 +46,8 @@ kinds! {
     /// The key is unknown or retired.
     KEY = Code::new(6614), UNAUTHORIZED false "the key is not known or no longer valid" "密钥不存在或已停用" "keyid is <partner>/<serial>, and GET /v1/keys lists your keys" "keyid 写作 <对接单位>/<序号>；GET /v1/keys 列出贵方密钥";
     /// The signature does not match the request.
-    MISMATCH = Code::new(6615), UNAUTHORIZED false "the signature does not match the request" "签名与请求不符" "compare your signature base with the worked example in docs/partners.md. If the host, port or path in \
-         `signature_base` differs from what you sent, a proxy has changed it" "将贵方的签名原文与 docs/partners.zh-CN.md 中的示例对照；`signature_base` 中的主机、端口或路径与所发送的不同时，是代理改写了它们";
+    MISMATCH = Code::new(6615), UNAUTHORIZED false "the signature does not match the request" "签名与请求不符" "compare your signature base with the worked example in docs/partner-api.md. If the host, port or path in \
+         `signature_base` differs from what you sent, a proxy has changed it" "将贵方的签名原文与 docs/partner-api.zh-CN.md 中的示例对照；`signature_base` 中的主机、端口或路径与所发送的不同时，是代理改写了它们";
     /// The body does not match `content-digest`.
     DIGEST = Code::new(6616), UNAUTHORIZED false "the body does not match content-digest" "请求体与摘要不符" "compute the digest over the bytes that are sent" "对实际发送的字节计算摘要";
     /// The nonce was used before.
@@ -142,11 +142,11 @@ kinds! {
     /// The connection did not present the agreed TLS client certificate.
     CERTIFICATE = Code::new(6904), UNAUTHORIZED false "the connection did not present your client certificate" "连接未出示约定的客户端证书" "connect to the TLS endpoint with the client certificate whose fingerprint you gave the department" "用已向主管部门提供指纹的客户端证书连接 TLS 地址";
     /// The disputed record was not delivered to the caller.
-    NOT_RECEIVED = disputes::NOT_RECEIVED, UNPROCESSABLE_ENTITY false "no such delivery was made to you" "该数据未交付给贵方" "GET /v1/deliveries lists your deliveries. If a delivery is too old for that list, name the record instead" "GET /v1/deliveries 列出已交付的数据；交付过早、已不在列表中的，改为指明记录";
+    NOT_RECEIVED = disputes::NOT_RECEIVED, UNPROCESSABLE_ENTITY false "no such delivery was made to you" "该数据未推送给贵方" "GET /v1/deliveries lists your deliveries. If a delivery is too old for that list, name the record instead" "GET /v1/deliveries 列出已推送的数据；推送过早、已不在列表中的，改为指明记录";
     /// The stored copy of the disputed delivery has expired.
-    NO_COPY = disputes::NO_COPY, UNPROCESSABLE_ENTITY false "the copy of this delivery has expired" "交付副本已不再保存" "identify the event instead, with id, source, dataschema and subject as you received them" "改用收到的事件属性：id、source、dataschema 和 subject";
+    NO_COPY = disputes::NO_COPY, UNPROCESSABLE_ENTITY false "the copy of this delivery has expired" "推送副本已不再保存" "identify the event instead, with id, source, dataschema and subject as you received them" "改用收到的事件属性：id、source、dataschema 和 subject";
     /// The disputed field was not received.
-    NO_FIELD = disputes::NO_FIELD, UNPROCESSABLE_ENTITY false "the field was not received" "该字段未交付" "pointer is a JSON pointer into the delivered record, like /amount" "pointer 为所交付数据中的 JSON 指针，如 /amount";
+    NO_FIELD = disputes::NO_FIELD, UNPROCESSABLE_ENTITY false "the field was not received" "该字段未推送" "pointer is a JSON pointer into the delivered record, like /amount" "pointer 为所推送数据中的 JSON 指针，如 /amount";
     /// The dispute's description is missing or too long.
     NO_WORDS = disputes::INVALID_TEXT, UNPROCESSABLE_ENTITY false "the text is missing or too long" "文字缺失或过长" "1 to 1000 characters" "1 至 1000 个字符";
     /// The step is not allowed in the service request's current state. It may succeed after an earlier step.

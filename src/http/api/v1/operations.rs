@@ -34,10 +34,10 @@ operations! {
     list_keys GET "/v1/keys" true [] 200, "List the caller's public keys" "密钥列表";
     add_key POST "/v1/keys" true [] 201, "Add a new key. The old one stays valid for seven days" "新增密钥";
     retire_key DELETE "/v1/keys/{serial}" true [] 204, "Retire a key immediately" "停用密钥";
-    list_events GET "/v1/events" true ["number", "limit"] 200, "Read the mailbox after a cursor, oldest first. Safe to repeat" "读取信箱";
+    list_events GET "/v1/events" true ["number", "limit"] 200, "Read the mailbox after a cursor, oldest first. Safe to repeat" "拉取事件";
     acknowledge_events POST "/v1/events/ack" true [] 200, "Acknowledge all events up to the cursor" "确认已收";
-    list_deliveries GET "/v1/deliveries" true ["after", "limit", "from", "to", "state"] 200, "List deliveries with their receipts, or with `state` the refused, parked or waiting ones" "交付记录";
-    show_delivery GET "/v1/deliveries/{id}" true ["after", "limit"] 200, "Get one delivery and a page of its resends" "单笔交付";
+    list_deliveries GET "/v1/deliveries" true ["after", "limit", "from", "to", "state"] 200, "List deliveries with their receipts, or with `state` the refused, parked or waiting ones" "推送记录";
+    show_delivery GET "/v1/deliveries/{id}" true ["after", "limit"] 200, "Get one delivery and a page of its resends" "单笔推送";
     resend_delivery POST "/v1/deliveries/{id}/resend" true [] 202, "Resend a delivery under the same id. Also works for a dead letter, and for an open query (by its number)" "重新发送";
     list_endpoints GET "/v1/endpoints" true [] 200, "List the delivery endpoints" "接收地址";
     add_endpoint POST "/v1/endpoints" true [] 201, "Register a webhook URL inside the agreed networks" "登记接收地址";
@@ -52,7 +52,7 @@ operations! {
     appeal_request POST "/v1/requests/{id}/appeals" true [] 202, "Request a second query to one bank. A different officer at the department decides" "对单家银行反馈提出异议复查";
     answer_query POST "/v1/answers" true [] 200, "Answer a query that was fetched from the mailbox" "反馈查询结果";
     list_open_queries GET "/v1/queries/open" true ["after", "limit"] 200, "List the queries that await the caller's answer, most urgent first" "待反馈查询";
-    ask_about POST "/v1/queries/{dataset}" true [] 200, "Look up one person or one case, under an agreement that allows lookups" "按人或按案件查询数据";
+    ask_about POST "/v1/queries/{dataset}" true [] 200, "Look up one person or one case, under an agreement that allows lookups" "按人或按业务编号查询数据";
     list_batches GET "/v1/batches" true ["after", "limit", "from", "to"] 200, "List the caller's batches, newest first" "批次列表";
     add_batch POST "/v1/batches" true [] 201, "Register a batch by its manifest" "登记批次";
     show_batch GET "/v1/batches/{id}" true [] 200, "Get the state and errors of a batch" "批次状态";

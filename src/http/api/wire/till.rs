@@ -12,7 +12,7 @@ use super::common::{Amount, Fault, Money};
 }))]
 pub struct TillList {
     /// A JSON document, as a string, with the hashed identities of eligible customers, their offline limits and the list's expiry
-    /// time. See docs/settlement.md.
+    /// time. See docs/hospitals.md.
     pub list: String,
     /// The Ed25519 signature over the bytes of `list`, with the prefix `ed25519:`.
     pub signature: String,

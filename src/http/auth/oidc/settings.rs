@@ -85,7 +85,7 @@ pub fn login_blocking_errors(settings: &Oidc) -> Vec<Fault> {
 }
 
 fn bad(key: &str, expected: &str) -> Fault {
-    Fault::new(BAD_SETTINGS, format!("`oidc.{key}` is invalid")).expected(expected).hint("docs/console.md has an example")
+    Fault::new(BAD_SETTINGS, format!("`oidc.{key}` is invalid")).expected(expected).hint("docs/login.md has an example")
 }
 
 /// Returns whether a URL uses HTTPS, or plain HTTP on loopback.

@@ -52,7 +52,7 @@ pub(super) fn check(call: InstitutionCall, params: &Map<String, Value>) -> Resul
     let Some((name, _)) = unknown else { return Ok(()) };
     let fault = Fault::new(BAD_CASE, "unknown field").at_pointer(format!("/{name}"));
     // Suggest only fields that this call uses. An ignored field would still give the wrong result.
-    Err(fault.suggest_closest(name, allowed.iter().copied(), "docs/settlement.md lists the fields"))
+    Err(fault.suggest_closest(name, allowed.iter().copied(), "docs/reference/settlement.md lists the fields"))
 }
 
 /// Returns a copy of the call's parameters with the name of the medical `service` replaced by its code, or `None` if there is

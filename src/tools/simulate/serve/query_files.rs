@@ -1,6 +1,6 @@
 //! Simulated banks that exchange files. They poll `out`, move processed files to `taken`, and write to `in`.
 //!
-//! The file format is implemented here independently of the hub's code, from the description in docs/banks.md.
+//! The file format is implemented here independently of the hub's code, from the description in docs/bank-files.md.
 
 use std::{
     collections::BTreeMap,
