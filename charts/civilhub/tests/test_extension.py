@@ -1,5 +1,6 @@
 """The values that extend pods and add files, partners keyed by name, and the settings for gateways and the broker."""
 
+import base64
 import json
 import os
 import subprocess
@@ -129,6 +130,11 @@ class Servers(unittest.TestCase):
     def test_keys_are_not_generated_for_an_existing_database(self) -> None:
         sets = ["postgresql.enabled=false", "store.existingSecret.name=db", "systems[0].slug=funeral"]
         self.assertIn("`keys.existingSecret.name` is missing", refused("quick-start", sets))
+
+    def test_the_generated_key_follows_the_configured_cipher(self) -> None:
+        for values, key in (("", r'aes = "[0-9a-f]{64}"'), ("configuration: {file: \"[keys]\\nsuite = 'sm4'\"}", r'sm4 = "[0-9a-f]{32}"')):
+            secret = one(render("quick-start", values=values), "Secret", "hub-civilhub-generated")
+            self.assertRegex(base64.b64decode(secret["data"]["keys.toml"]).decode(), key)
 
     def test_the_operator_reaches_the_management_port(self) -> None:
         rules = one(render("operator"), "NetworkPolicy", "hub-civilhub-rabbitmq")["spec"]["ingress"]

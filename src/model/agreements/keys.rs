@@ -163,3 +163,22 @@ pub fn decrypt(key: &SecretString, aad: &str, ciphertext: &str) -> Option<String
     let key = CipherKey::from_bytes(&STANDARD.decode(key.expose_secret()).ok()?)?;
     String::from_utf8(Cipher::new(&key).open(aad.as_bytes(), ciphertext)?).ok()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_sm4_partner_decrypts_its_fields_and_those_queued_under_aes() {
+        let keys = AgreementKeys::new([7; 32]).with_suite(Suite::Sm4);
+        let (partner, data_key) = (keys.partner("bank"), keys.data_key("bank"));
+        assert_eq!(STANDARD.decode(data_key.expose_secret()).unwrap().len(), 16);
+        let field = partner.encrypt("1/name", "王丽").unwrap();
+        assert_eq!(decrypt(&data_key, "1/name", &field).as_deref(), Some("王丽"));
+        assert_eq!(decrypt(&data_key, "2/name", &field), None);
+
+        let queued = keys.partner_with("bank", Suite::Aes).encrypt("1/name", "王丽").unwrap();
+        assert_eq!(decrypt(&data_key, "1/name", &queued), None);
+        assert_eq!(partner.reencrypt(&queued, "1/name", "1/name"), Some(field));
+    }
+}
