@@ -8,7 +8,6 @@ foreign.py client URL KEYID KEY_FILE     makes a client of the description with 
 
 from __future__ import annotations
 
-import base64
 import compileall
 import datetime
 import os
@@ -55,15 +54,14 @@ def receive(endpoint: str, public_key: str) -> None:
 
 def signed(keyid: str, key_file: str) -> Callable[[Any, bytes | None], None]:
     """Signs a request of any library that http-message-signatures knows."""
-    from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+    from cryptography.hazmat.primitives.serialization import load_pem_private_key
     from http_message_signatures import (
         HTTPMessageSigner,
         MappingKeyResolver,
         algorithms,
     )
 
-    written = pathlib.Path(key_file).read_text(encoding="utf-8").strip()
-    key = Ed25519PrivateKey.from_private_bytes(base64.b64decode(written.split(":", 1)[1]))
+    key = load_pem_private_key(pathlib.Path(key_file).read_bytes(), None)
     keys = MappingKeyResolver(public_keys={}, private_keys={keyid: key})
     signer = HTTPMessageSigner(signature_algorithm=algorithms.ED25519, key_resolver=keys)
     covered = ("@method", "@target-uri")

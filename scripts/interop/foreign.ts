@@ -28,10 +28,7 @@ function receive(secret: string): void {
 
 /** Signs every request after RFC 9421. */
 function signature(keyid: string, keyFile: string): Middleware {
-  const seed = Buffer.from(readFileSync(keyFile, "utf8").trim().split(":")[1], "base64");
-  // PKCS #8 of an Ed25519 key is these bytes and the seed.
-  const der = Buffer.concat([Buffer.from("302e020100300506032b657004220420", "hex"), seed]);
-  const key = createPrivateKey({ key: der, format: "der", type: "pkcs8" });
+  const key = createPrivateKey(readFileSync(keyFile));
   return {
     async onRequest({ request }) {
       const body = Buffer.from(await request.clone().arrayBuffer());

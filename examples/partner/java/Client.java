@@ -34,7 +34,7 @@ import java.util.Set;
 /**
  * A partner's program, complete: sign requests after RFC 9421, fetch events, answer queries, acknowledge.
  *
- * <pre>java Client.java http://127.0.0.1:8090 bank-icbc/1 bank-icbc.key</pre>
+ * <pre>java Client.java http://127.0.0.1:8090 bank-icbc/1 bank-icbc.pem</pre>
  *
  * Java 17 and nothing else. The reader of JSON at the end is small: take the library of your house in its place.
  */

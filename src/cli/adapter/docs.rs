@@ -54,7 +54,7 @@ pub(super) async fn play(global: &Global, dir: &Path, args: &PlayArgs) -> anyhow
     let mut token = [0_u8; 24];
     rand::rng().fill_bytes(&mut token);
     let routes = play::routes(&folder, registry(global)?, port, &hex::encode(token));
-    output::say!("serving `{}` at http://127.0.0.1:{port}/, press Ctrl-C to stop", args.system);
+    output::say!("serving `{}` at http://127.0.0.1:{port}/ (press Ctrl-C to stop)", args.system);
     output::exit_if_stdout_closed(false);
     let ended = async {
         let _ = tokio::signal::ctrl_c().await;

@@ -18,14 +18,14 @@ async fn report_counts_rows_and_errors_without_showing_values() {
     }
     let server = url::Url::parse(&url).unwrap();
     let odbc = format!(
-        "odbc:Driver={{PostgreSQL Unicode}};Server=127.0.0.1;Port={};Database={};UID={};PWD={}",
+        "Driver={{PostgreSQL Unicode}};Server=127.0.0.1;Port={};Database={};UID={};PWD={}",
         server.port().unwrap(),
         &server.path()[1..],
         server.username(),
         server.password().unwrap_or_default()
     );
-    site.set("SHELTER_URL", &odbc);
-    site.expect(0, "adapter new night-shelter --from ${SHELTER_URL} --table rz");
+    site.set("SHELTER", &odbc);
+    site.expect(0, "adapter new night-shelter --from odbc:${SHELTER} --table rz");
     source.write("UPDATE rz SET hkdm = '李四的家', xm = '王??' WHERE bh IN ('RZ101', 'RZ102')", &[]).await.unwrap();
 
     let report = site.expect(0, "doctor --source night-shelter -o json");

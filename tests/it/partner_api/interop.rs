@@ -62,7 +62,7 @@ async fn deliver_to_foreign(foreign: &Foreign, arguments: &[&str], secret: &str,
     let (secret, public) = algorithm::generate(Algorithm::Ed25519).unwrap();
     let keyid =
         keys::add(&hub.store, "finance", public.as_ref(), ledger::actor::Actor::unrecorded("test")).await.unwrap().unwrap().id();
-    std::fs::write(dir.path().join("key"), secret.expose_secret()).unwrap();
+    std::fs::write(dir.path().join("key"), algorithm::as_pem(&secret).unwrap().expose_secret()).unwrap();
     let base = format!("http://{}", running.listen.unwrap()).parse().unwrap();
     let side = Side { dir, running, base, key: algorithm::secret(&secret).unwrap(), keyid };
     side.publish("220171UD2017070100000001").await;
