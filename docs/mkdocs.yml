@@ -10,7 +10,9 @@ theme:
     - { media: "(prefers-color-scheme: dark)", scheme: slate }
 plugins:
   search:
-    separator: '[\s\u200b.,:;/()\[\]`"=，。、：；（）]+'
+    separator: '[\s\u200b\-.,:;/()\[\]`"=，。、：；（）]+'
+    # The stop word filter would hide "at-least-once", and the trimmer would drop all Chinese words.
+    pipeline: [stemmer]
   offline: {}
 extra:
   generator: false

@@ -4,25 +4,26 @@
 
 # -- For a chart that has this one as a dependency with `condition: civilhub.enabled`.
 enabled: true
-# -- Free; `global.imageRegistry` and `global.imagePullSecrets` are used where they are given.
+# -- `global.imageRegistry` and `global.imagePullSecrets` are used if they are set.
 global: {}
-# -- Takes the place of the chart's name in names and labels.
+# -- Replaces the chart's name in names and labels.
 nameOverride: ""
-# -- Takes the place of release and chart name in the names of all resources; needed where the release begins with a digit.
+# -- Replaces the release and chart name in all resource names. Needed if the release name starts with a digit.
 fullnameOverride: ""
 
-# -- No role has a pod, and nothing scales them, while a database is restored for example. Pods that were scaled to 0 by hand stay there: an HPA does not begin from 0.
+# -- Scales every role to 0 and stops autoscaling, for example during a restore. An HPA does not restart pods that you scaled to 0
+# by hand.
 suspend: false
 
-# -- Pods listen on IPv6 as well as IPv4. Needed where their first or only address is one of IPv6; they cannot listen so on nodes without it.
+# -- Listen on IPv6 as well as IPv4. Needed if a pod's primary address is IPv6, and fails on nodes without IPv6.
 ipv6: false
 
 image:
-  # -- Registry in front of the repository, without a slash at its end; empty: the cluster's default.
+  # -- Registry in front of the repository, without a slash at its end. Empty: the cluster's default.
   registry: ""
   # -- Repository of the image.
   repository: civilhub
-  # -- Tag; empty: the chart's appVersion.
+  # -- Tag. Empty: the chart's appVersion.
   tag: ""
   # -- Digest such as `sha256:…`; wins over the tag.
   digest: ""
@@ -31,9 +32,10 @@ image:
   # -- Names of pull Secrets.
   pullSecrets: []
 
-# -- Labels of nodes for every pod: roles, migration, `helm test`, sandbox and broker. This and the next three give way, each as a whole, to a value of that name which a role or `rabbitmq.operator` has.
+# -- Node selector of every pod. A role's own value replaces it, as with `tolerations`, `affinity` and `priorityClassName`.
 nodeSelector: {}
-# -- Tolerations of every pod. Where all nodes are tainted they belong here: those of the roles do not reach the migration and `helm test`.
+# -- Tolerations of every pod. Set them here if all nodes are tainted, because a role's do not apply to the migration and `helm
+# test`.
 tolerations: []
 # -- Affinity of every pod.
 affinity: {}
@@ -41,13 +43,13 @@ affinity: {}
 priorityClassName: ""
 
 sandbox:
-  # -- One pod that runs `civilhub demo` on invented people: embedded bus, SQLite, a stub bank. No broker, database or Secret is needed, and nothing may leave the pod. The roles are not deployed.
+  # -- Deploy one isolated demo pod with fictional people instead of the roles. It needs no broker, database or Secret.
   enabled: false
   # -- Persons of the simulated province.
   persons: 2000
   # -- The same seed makes the same province.
   seed: 1
-  # -- Slug of a partner that tries the exchange, like `bank-icbc`: the pod runs `civilhub partner sandbox` for it, with 17 simulated banks, instead of the demo.
+  # -- Run `civilhub partner sandbox` for this partner, such as `bank-icbc`, instead of the demo.
   partner: ""
   # -- Public key of that partner, as `civilhub partner keygen` prints it.
   publicKey: ""
@@ -57,7 +59,8 @@ sandbox:
     limits: {memory: 1Gi}
 
 configuration:
-  # -- The whole configuration file as text (`--set-file configuration.file=hub.toml`). Empty: files/civilhub.toml of the chart. Checked off line by `civilhub check`. Text with a password in an address is refused.
+  # -- The whole configuration file (`--set-file configuration.file=hub.toml`). The default is files/civilhub.toml. It must not
+  # contain passwords.
   file: ""
   # -- A ConfigMap with the key `civilhub.toml`, instead of the text.
   existingConfigMap: ""
@@ -83,7 +86,7 @@ postgresql:
   storage:
     # -- Size of its volume, which stays after an uninstall.
     size: 10Gi
-    # -- Storage class; empty: the cluster's default.
+    # -- Storage class. Empty: the cluster's default.
     className: ""
   # -- Memory and CPU.
   resources:
@@ -94,12 +97,13 @@ store:
   existingSecret:
     # -- Secret that holds the URL of PostgreSQL. Required unless `postgresql.enabled` is set.
     name: ""
-    # -- Key of the whole address: `postgres://user:password@host:5432/database` (with standbys `host1:5432,host2:5432`: whichever takes writes is used), with `?sslmode=verify-full&sslrootcert=/run/secrets/civilhub/store/ca.crt` for TLS.
+    # -- Key of the URL, such as `postgres://user:password@host1:5432,host2:5432/database`. For TLS, add
+    # `?sslmode=verify-full&sslrootcert=/run/secrets/civilhub/store/ca.crt`.
     urlKey: url
   tls:
-    # -- Secret with certificates for the connection, mounted in `/run/secrets/civilhub/store`; empty: none.
+    # -- Secret with certificates for the connection, mounted in `/run/secrets/civilhub/store`. Empty: none.
     existingSecret: ""
-    # -- Key of the authority's certificate; the file is `ca.crt`.
+    # -- Key of the CA certificate, which is mounted as `ca.crt`.
     caKey: ca.crt
     # -- Key of a client certificate; the file is `tls.crt` (`sslcert=` in the address). Empty: none.
     certificateKey: ""
@@ -114,7 +118,7 @@ rabbitmq:
   storage:
     # -- Size of its volume, which stays after an uninstall.
     size: 5Gi
-    # -- Storage class; empty: the cluster's default.
+    # -- Storage class. Empty: the cluster's default.
     className: ""
   # -- Its memory and CPU.
   resources:
@@ -124,24 +128,25 @@ rabbitmq:
   config: |
     vm_memory_high_watermark.absolute = 600MiB
     raft.wal_max_size_bytes = 67108864
-  # -- `existing`: a broker that is there, by the address in `existingSecret`. `operator`: a RabbitmqCluster is made for the RabbitMQ cluster operator, and its default user is used.
+  # -- `existing` uses the broker in `existingSecret`. `operator` creates a RabbitmqCluster, and uses its default user.
   mode: existing
   existingSecret:
     # -- Secret that holds the address of the broker. Needed in mode `existing`.
     name: ""
-    # -- Key of the whole address: `amqp://user:password@host:5672/vhost`, the nodes of a cluster as `host1:5672,host2:5672,host3:5672`. For `amqps://` with an authority of your own add `?cacertfile=/path`.
+    # -- Key of the URL, such as `amqp://user:password@host1:5672,host2:5672/vhost`. For `amqps://` with a private CA, add
+    # `?cacertfile=/path`.
     urlKey: url
   operator:
     # -- Nodes of the cluster; an odd number.
     replicas: 3
-    # -- Image of RabbitMQ; empty: the operator's default. The hub is for 3.10 to 4.x.
+    # -- Image of RabbitMQ. Empty: the operator's default. The hub is for 3.10 to 4.x.
     image: ""
     # -- Names of pull Secrets for that image.
     pullSecrets: []
     storage:
       # -- Size of each node's volume.
       size: 20Gi
-      # -- Storage class; empty: the cluster's default.
+      # -- Storage class. Empty: the cluster's default.
       className: ""
     # -- Memory and CPU of a node.
     resources:
@@ -160,29 +165,32 @@ rabbitmq:
     nodeSelector: {}
     # -- Tolerations.
     tolerations: []
-    # -- Affinity, beside the wish of the broker's pods for different nodes.
+    # -- Affinity, in addition to the preference for different nodes.
     affinity: {}
     # -- Priority class.
     priorityClassName: ""
 
 keys:
   existingSecret:
-    # -- Secret that holds `keys.toml`, the hub's own keys, mounted as a file in every role. Required unless `postgresql.enabled` is set. Without these keys identity numbers in the store cannot be read again: keep a copy elsewhere.
+    # -- Secret with `keys.toml`. Required unless `postgresql.enabled` is set. Keep a copy elsewhere, because the data cannot be
+    # decrypted without it.
     name: ""
     # -- Its key.
     key: keys.toml
 
-# -- The legacy systems that this hub connects; at least one. Each: `slug` (an adapter of the image or of `adapter`); `push` (true for kind http_push, whose secrets the API role needs too);
-# `adapter.existingConfigMap` or `adapter.files` (a whole adapter folder, file name to text, mounted as `adapters/<slug>`);
-# `credentials` with `existingSecret`, `env` (variable of adapter.toml to key of the Secret) and `files` (keys mounted in `/run/secrets/civilhub/systems/<slug>/`);
-# `network` with `egress` (list of `cidrs` and `ports` that the adapters may call) and `ingress` (networks that may push).
+# -- The source systems, at least one. Each has a `slug`, and `push: true` for `http_push`. `adapter.existingConfigMap` or
+# `adapter.files` supplies your own adapter. `credentials` has `existingSecret`, `env` (variable to Secret key) and `files`
+# (mounted in `/run/secrets/civilhub/systems/<slug>/`). `network` has `egress` (`cidrs` and `ports`) and `ingress` (networks that
+# may push).
 systems: []
 
-# -- The partners of this hub, keyed by slug, or as a list of entries with `slug`. Each: `file` (the whole partner file as text: `--set-file partners.<slug>.file=…`) or `existingConfigMap` (key `<slug>.toml`);
-# `credentials` with `existingSecret`, `files` (keys mounted in `/run/secrets/civilhub/partners/<slug>/`, to be named as `secret_file`, `token_file` or `ca_file`) and `env` (variable of the partner file to key of the Secret);
-# `network` with `egress` (list of `cidrs` and `ports` that the roles deliver and exchange may call, as in `allow` of the file) and `ingress` (networks that may call the API).
+# -- The partners, keyed by slug, or as a list with `slug`. Each has `file` (`--set-file partners.<slug>.file=…`) or
+# `existingConfigMap` (key `<slug>.toml`). `credentials` has `existingSecret`, `env` (variable to Secret key) and `files` (mounted
+# in `/run/secrets/civilhub/partners/<slug>/`). `network` has `egress` (`cidrs` and `ports`) and `ingress` (networks that may call
+# the API).
 partners: null
-# -- Where the partner files are: `values` (the entries above) or `image` (the set of the image, `config/partners`; the entries above then give credentials and networks only).
+# -- `values` uses the files in `partners`. `image` uses the image's `config/partners`, and takes only credentials and networks
+# from `partners`.
 partnerFiles: values
 
 adapters:
@@ -197,11 +205,11 @@ adapters:
     existingClaim: ""
     # -- Size of the claim that the chart makes otherwise.
     size: 10Gi
-    # -- Storage class; empty: the cluster's default.
+    # -- Storage class. Empty: the cluster's default.
     storageClassName: ""
     # -- Access modes.
     accessModes: [ReadWriteOnce]
-    # -- false: an emptyDir, for hubs without file systems. What was not read yet is lost with the pod.
+    # -- With false, drop folders are an emptyDir, and unread files are lost with the pod.
     enabled: true
     # -- Annotations of the claim.
     annotations: {}
@@ -252,15 +260,16 @@ router:
     maxReplicas: 4
     # -- Age of the oldest message of any `records.<n>` above which pods are added, in seconds.
     ageSeconds: 30
-    # -- Share of the CPU request above which pods are added (hpa), in percent; 0: not looked at.
+    # -- CPU target of the HPA, in percent of the request. 0 disables it.
     cpuPercent: 75
-    # -- Name of the external metric (hpa): the greatest `civilhub_queue_oldest_seconds` of all `records.<n>` as one number; empty: only CPU is looked at.
+    # -- The HPA's external metric, which is the highest `civilhub_queue_oldest_seconds` of all `records.<n>`. Empty: scale by CPU
+    # only.
     externalMetric: civilhub_records_oldest_seconds
     # -- Address of Prometheus (keda).
     prometheusAddress: ""
-    # -- TriggerAuthentication for it (keda); empty: none.
+    # -- TriggerAuthentication for it (keda). Empty: none.
     triggerAuthentication: ""
-    # -- Seconds without need before pods are taken away.
+    # -- Stabilisation window for scaling down, in seconds.
     scaleDownSeconds: 300
   # -- Annotations of the pods.
   podAnnotations: {}
@@ -343,7 +352,7 @@ deliver:
     existingClaim: ""
     # -- Size of the claim that the chart makes otherwise.
     size: 100Gi
-    # -- Storage class; empty: the cluster's default.
+    # -- Storage class. Empty: the cluster's default.
     storageClassName: ""
     # -- Access modes; ReadWriteMany for readers in other pods that run as the hub's user.
     accessModes: [ReadWriteOnce]
@@ -438,7 +447,7 @@ api:
     maxReplicas: 6
     # -- Share of the CPU request above which pods are added, in percent.
     cpuPercent: 75
-    # -- Seconds without need before pods are taken away.
+    # -- Stabilisation window for scaling down, in seconds.
     scaleDownSeconds: 300
   service:
     # -- `ClusterIP`, `NodePort` or `LoadBalancer`.
@@ -450,9 +459,9 @@ api:
   tls:
     # -- Secret of type kubernetes.io/tls for `tls.listen`: a Service of its own for hospitals and partners with client certificates, open to `partners[].network.ingress`. Empty: none.
     existingSecret: ""
-    # -- Its key with the authorities of the partners' certificates; empty: none is asked for.
+    # -- Key of the CAs for client certificates. Empty: no certificate is requested.
     clientCaKey: ""
-    # -- Type of that Service: `LoadBalancer`, `NodePort` or `ClusterIP`. It must pass TLS on, and keep the caller's address.
+    # -- `LoadBalancer`, `NodePort` or `ClusterIP`. The Service must pass TLS through, and keep the client's address.
     serviceType: LoadBalancer
     # -- Networks that a `LoadBalancer` lets through, if it supports that. Empty: all; the network policies hold either way.
     loadBalancerSourceRanges: []
@@ -492,17 +501,17 @@ api:
   securityContext: {}
 
 ingress:
-  # -- TLS for partners and pushing systems, and apart from them for the console.
+  # -- Create a TLS Ingress for partners and pushing systems, and a separate one for the console.
   enabled: false
-  # -- Class of the controller; empty: the cluster's default.
+  # -- Class of the controller. Empty: the cluster's default.
   className: ""
   # -- Name of the host for partners and pushing systems. Needed when enabled, unless only the console is served.
   host: ""
-  # -- Secret of type kubernetes.io/tls for the host. Needed beside it.
+  # -- Secret of type kubernetes.io/tls. Required with `host`.
   tlsSecret: ""
-  # -- Largest body that NGINX lets through; other controllers have no limit. Partners send files of up to 8 MiB, and hear of larger ones from the hub.
+  # -- NGINX's body size limit. Partners upload files of up to 8 MiB.
   bodySize: 9m
-  # -- Paths that lead to the API role, here and in `httpRoute`. The status page, `/metrics` and the console are none of them.
+  # -- Paths that are routed to the API role, also by `httpRoute`. They exclude the status page, `/metrics` and the console.
   apiPaths:
     - /notices
     - /portal
@@ -530,37 +539,37 @@ ingress:
     - /v1/sandbox
     - /v1/schemas
     - /v1/service-requests
-  # -- Paths that lead to the one adapters process, which takes pushed records in.
+  # -- Paths that are routed to the adapters role, which receives pushed records.
   intakePaths: [/in]
   # -- Annotations of the Ingress.
   annotations: {}
   console:
-    # -- Name of a host of its own for the console, `https://<host>/console`; empty: it is reached from inside only.
+    # -- Name of a host of its own for the console, `https://<host>/console`. Empty: it is reached from inside only.
     host: ""
-    # -- Secret of type kubernetes.io/tls for that host. Needed beside it.
+    # -- Secret of type kubernetes.io/tls. Required with `console.host`.
     tlsSecret: ""
-    # -- Class of its controller, where the officers' network has another one; empty: as above.
+    # -- Class of its controller, where the officers' network has another one. Empty: as above.
     className: ""
     # -- Annotations of its Ingress.
     annotations: {}
 
 httpRoute:
-  # -- The same by the Gateway API, beside the Ingress or instead of it. Name the Gateway's namespace in `networkPolicy.ingressController`.
+  # -- Create Gateway API routes, with or without the Ingress. Allow the Gateway's namespace in `networkPolicy.ingressController`.
   enabled: false
   # -- Listeners with TLS: each with `name` and `sectionName`, and the Gateway's `namespace`. Needed when enabled.
   parentRefs: []
   # -- Name of the host for partners and pushing systems; its paths are those of `ingress`. Needed when enabled, unless only the console is served.
   host: ""
-  # -- Request timeout of every route. Envoy's default of 15 s ends long polls and exports. Needs Gateway API 1.2; empty: not set.
+  # -- Request timeout of every route. Envoy's default of 15 s ends long polls and exports. Needs Gateway API 1.2. Empty: not set.
   timeout: 300s
   # -- Remove `X-Request-Id` from pushed requests, because Envoy replaces it. The hub then recognises a repeated push by its body. Set false if the gateway preserves the header.
   removeRequestId: true
   # -- Annotations of the HTTPRoutes.
   annotations: {}
   console:
-    # -- Name of a host of its own for the console; empty: it is reached from inside only.
+    # -- Name of a host of its own for the console. Empty: it is reached from inside only.
     host: ""
-    # -- Its listeners; empty: as above.
+    # -- Its listeners. Empty: as above.
     parentRefs: []
 
 networkPolicy:
@@ -597,7 +606,7 @@ networkPolicy:
     - namespaceSelector:
         matchLabels: {kubernetes.io/metadata.name: monitoring}
   traces:
-    # -- Peers that collect traces (OTLP); empty: the network is not open for traces.
+    # -- Peers that collect traces (OTLP). Empty: the network is not open for traces.
     to: []
     # -- Their port.
     port: 4318
@@ -605,35 +614,35 @@ networkPolicy:
   extraEgress: []
 
 drain:
-  # -- Seconds between the order to stop and SIGTERM, in which balancers forget the pod. Kubernetes 1.30 and later.
+  # -- Delay before SIGTERM, so that load balancers remove the pod. Needs Kubernetes 1.30.
   preStopSeconds: 5
-  # -- Seconds until the pod is killed; longer than preStopSeconds and the 25 s that the hub takes at most to finish its batches, with 5 s to close.
+  # -- Termination grace period. It must exceed `preStopSeconds` by 30 s, which the hub needs to finish its batches.
   gracePeriodSeconds: 45
 
 probes:
   # -- Seconds a starting pod may take before it is restarted: for a broker or database that comes up later.
   startupSeconds: 300
-  # -- Seconds between two looks.
+  # -- Seconds between probes.
   periodSeconds: 10
-  # -- Longest wait for an answer; `/readyz` itself waits 2 s for store and bus.
+  # -- Probe timeout. `/readyz` waits up to 2 s for the database and broker.
   timeoutSeconds: 5
-  # -- Looks that must fail before a pod is restarted, or takes no more traffic.
+  # -- Failed probes before a pod is restarted or marked unready.
   failureThreshold: 3
 
 topologySpread:
   # -- `ScheduleAnyway` or `DoNotSchedule`, between nodes.
   hosts: ScheduleAnyway
-  # -- The same between zones; empty: zones are not looked at.
+  # -- The same between zones. Empty: zones are ignored.
   zones: ScheduleAnyway
 
 podDisruptionBudget:
   # -- For every role with more than one pod.
   enabled: true
-  # -- Pods of a role that may be away at once.
+  # -- Pods of a role that may be unavailable at once.
   maxUnavailable: 1
 
 migration:
-  # -- Seconds until a migration before an upgrade is given up, and the upgrade with it.
+  # -- Timeout of the pre-upgrade migration. The upgrade fails after it.
   deadlineSeconds: 900
   # -- Annotations of the Job beside Helm's own.
   annotations: {}
@@ -650,9 +659,9 @@ podSecurityContext: {}
 securityContext: {}
 
 serviceAccount:
-  # -- An account of its own, without rights and without a mounted token; the migration before an upgrade has another one like it.
+  # -- Create a service account without permissions or a mounted token. The migration gets a separate one.
   create: true
-  # -- Its name; empty: made from the release's, or `default` when none is created.
+  # -- Its name. Empty: made from the release's, or `default` when none is created.
   name: ""
   # -- Annotations of the account.
   annotations: {}
@@ -660,9 +669,9 @@ serviceAccount:
 serviceMonitor:
   # -- For the Prometheus operator.
   enabled: false
-  # -- Seconds between two readings.
+  # -- Scrape interval.
   intervalSeconds: 15
-  # -- Labels by which Prometheus chooses.
+  # -- Labels for Prometheus's selector.
   labels: {}
   # -- Annotations of the ServiceMonitor.
   annotations: {}
@@ -670,9 +679,9 @@ serviceMonitor:
 prometheusRule:
   # -- The alerts of files/civilhub.rules.yaml, for the Prometheus operator.
   enabled: false
-  # -- Where the runbooks are, instead of `docs/alerts.md` in the alerts' links; empty: as in the file.
+  # -- Where the runbooks are, instead of `docs/alerts.md` in the alerts' links. Empty: as in the file.
   runbookUrl: ""
-  # -- Labels by which Prometheus chooses.
+  # -- Labels for Prometheus's selector.
   labels: {}
   # -- Annotations of the PrometheusRule.
   annotations: {}
@@ -680,7 +689,7 @@ prometheusRule:
 dashboard:
   # -- A ConfigMap with the dashboard, for Grafana's sidecar.
   enabled: false
-  # -- Labels by which the sidecar chooses.
+  # -- Labels for the sidecar's selector.
   labels: {grafana_dashboard: "1"}
   # -- Annotations of the ConfigMap, such as the sidecar's folder.
   annotations: {}
@@ -699,11 +708,11 @@ initContainers: []
 topologySpreadConstraints: []
 # -- Annotations of every resource.
 commonAnnotations: {}
-# -- Free: more variables of the roles, the sandbox and `helm test`. A migration gets the address of the store alone.
+# -- More variables of the roles, the sandbox and `helm test`. The migration gets only the database URL.
 extraEnv: []
-# -- Free: more volumes of the same pods. Certificates of the store belong in `store.tls`, which a migration has too.
+# -- More volumes of the same pods. Put database certificates in `store.tls`, which the migration also mounts.
 extraVolumes: []
-# -- Free: their mounts.
+# -- Mounts of `extraVolumes`.
 extraVolumeMounts: []
-# -- Free: more manifests; strings go through `tpl`.
+# -- More manifests. Strings are passed through `tpl`.
 extraObjects: []
