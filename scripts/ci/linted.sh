@@ -15,7 +15,7 @@ if [[ " $* " == *' --crate-type bin '* ]]; then exec clippy-driver "$@" -D warni
 plain=()
 while [ $# -gt 0 ]; do
   case "$1 ${2:-}" in
-    '--cfg feature='* | '--extern odbc_api='* | '--out-dir '* | '-C incremental='*) shift ;;
+    '--cfg feature='* | '--extern rdkafka='* | '--out-dir '* | '-C incremental='*) shift ;;
     --emit=* | --json=*) ;;
     *) plain+=("$1") ;;
   esac
