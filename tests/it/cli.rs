@@ -156,7 +156,8 @@ fn default_config_file_documents_every_key() {
     for section in fields("Config") {
         let table =
             file.get(&section).and_then(toml::Value::as_table).unwrap_or_else(|| panic!("no [{section}] in civilhub.toml"));
-        if section == "env" {
+        // Users choose the keys of these tables.
+        if section == "env" || section == "notifications" {
             continue;
         }
         let line = source.lines().find(|line| line.trim().starts_with(&format!("pub {section}:"))).unwrap();

@@ -1,14 +1,20 @@
 #!/usr/bin/env bash
-# Runs scripts/release/package.sh in a checkout of its own, with stand-ins for cargo, the program and Debian's tools: nothing is built,
+# Runs scripts/release/package.sh in a checkout of its own, with stand-ins for cargo, the program and the packaging tools: nothing is built,
 # installed or packed. Prints the files that the package would have.
 # Usage: package.sh EMPTY_FOLDER
 set -euo pipefail
 sources=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 cd "$1"
-mkdir -p scripts/common scripts/release
-cp "$sources/scripts/release/package.sh" scripts/release/
+mkdir -p scripts/{common,docs,release}
+cp "$sources"/scripts/release/package{,_tree}.sh scripts/release/
 ln -s "$sources/packaging" "$sources/CHANGELOG.md" .
 printf '#!/bin/sh\n' | tee scripts/common/install.sh >scripts/release/sbom.py
+printf '#!/bin/sh\nmkdir -p target/manual\n' >scripts/docs/manual.sh
+cat >scripts/release/portable.sh <<'END'
+#!/usr/bin/env bash
+[ "$1" != --run ] || shift
+"$@"
+END
 cat >program <<'END'
 #!/bin/sh
 case "$1" in
@@ -18,7 +24,9 @@ esac
 END
 chmod +x program scripts/*/*
 
-cargo() { install -D program "${CARGO_TARGET_DIR:-target}/release/civilhub"; }
+cargo() { install -D program "${*: -1}/release/civilhub"; }
+# Its first definition names the build folder.
+rpmbuild() { install -D /dev/null "${4#_topdir }/RPMS/all/civilhub.rpm"; }
 strip() { :; }
 dpkg() { echo all; }
 dpkg-shlibdeps() { :; }
@@ -28,5 +36,5 @@ dpkg-deb() {
   find "${@: -2:1}" -type f -printf '%P\n' >&3
   exit
 }
-export -f cargo strip dpkg dpkg-shlibdeps dpkg-gencontrol dpkg-deb
+export -f cargo rpmbuild strip dpkg dpkg-shlibdeps dpkg-gencontrol dpkg-deb
 scripts/release/package.sh --untested 3>&1

@@ -14,7 +14,7 @@ mod postgres;
 const SMALL: &str = "_sqlx_migrations aid_site attempt audit backfill console_session console_user control dataschema_prefix dead_tally disaster_merge \
      full_load handed_over held hourly identity_key_check identity_late identity_turn ingest_position lake_table latest_past lease lease_member ledger_head ledger_part ledger_root \
      login_refused mailbox_head outbox_consumer outbox_depth outbox_tap partner_endpoint partner_file partner_key position process queue_depth refused_tally reread restored source_columns source_turn \
-     stored_ids_until subject_scheme tally tally_past unit_population unrouted upgrade_step verification_appeal written_off";
+     notification_cursor stored_ids_until subject_scheme tally tally_past unit_population unrouted upgrade_step verification_appeal written_off";
 
 /// Statements, each named by a fragment, with the tables that they may scan.
 const ALLOWED_SCANS: &[(&str, &str)] = &[
